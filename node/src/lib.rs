@@ -4,11 +4,12 @@
 //! | level | modules |
 //! |---|---|
 //! | 0 | `model` shared types · `telemetry` metrics and logs · `supervise` task spawning · `clock` · `queue` byte-bounded channel · `faults` for tests |
-//! | 1 | `control` state machine · `feed` WebSocket input · `records` message conversion · `events` event log · `relay_session` channels · `access` permissions · `taps` live message listeners · `spill` backlogs on disk |
-//! | 2 | `raft` replicated log · `kafka` fenced producer · `relay` standby to owner · `health` condition of streams and nodes · `aws` login to Amazon MSK |
-//! | 3 | `pipeline` one actor per writer · `coordinator` assignments, on the leader · `task` file and database tasks · `admin` the operator's use cases |
-//! | 4 | `worker` runs this node's roles · `config` configuration file and environment · `api` gRPC, REST, page and probes |
-//! | 5 | `node` composition root · `tools` demo, feed, verify · `healthcheck` queries a health probe |
+//! | 1 | `net` outbound connections and HTTP |
+//! | 2 | `control` state machine · `feed` WebSocket input · `records` message conversion · `events` event log · `relay_session` channels · `access` permissions · `taps` live message listeners · `spill` backlogs on disk |
+//! | 3 | `raft` replicated log · `kafka` fenced producer · `relay` standby to owner · `health` condition of streams and nodes · `aws` login to Amazon MSK · `probe` works out a feed's keys |
+//! | 4 | `pipeline` one actor per writer · `coordinator` assignments, on the leader · `task` file and database tasks · `admin` the operator's use cases |
+//! | 5 | `worker` runs this node's roles · `config` configuration file and environment · `api` gRPC, REST, page and probes |
+//! | 6 | `node` composition root · `tools` demo, feed, verify · `healthcheck` queries a health probe |
 
 pub mod access;
 mod admin;
@@ -26,8 +27,10 @@ mod health;
 pub mod healthcheck;
 pub mod kafka;
 pub mod model;
+mod net;
 pub mod node;
 pub mod pipeline;
+mod probe;
 pub mod queue;
 pub mod raft;
 pub mod records;

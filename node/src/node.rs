@@ -249,7 +249,7 @@ async fn start(
     let keys = spawn_credential_reload(config, credentials, &emit, spawner);
     let topics = kafka_clients(prepared, &emit, spawner).await;
     let settings = settings(config, topics, emit, spills);
-    let (fetch_cluster_id, taps) = (cluster_id_fetcher(&settings), settings.taps.clone());
+    let (fetch_cluster_id, taps, dial) = (cluster_id_fetcher(&settings), settings.taps.clone(), settings.dial.clone());
     let (kafka, task_settings) = (kafka_options(&settings), task_settings(&settings, prepared));
     let tasks = TaskWorker::new(raft.clone(), task_settings, spawner.clone());
     let worker = Worker::new(raft.clone(), settings, spawner.clone(), registry.clone(), suspect);
@@ -273,7 +273,7 @@ async fn start(
         .with_authenticator(authenticator::authenticator(config, &keys))
         .with_streams(worker.reports())
         .with_tasks(tasks.reports(), kafka)
-        .with_defaults(prepared.connectors.defaults.clone());
+        .with_connectors(prepared.connectors.defaults.clone(), dial);
     admin.taps = taps;
     metric_sources::connect(metrics, &admin, &worker, credentials.cloned());
     let metrics_guard = (config.access.metrics == MetricsAccess::Readers).then(|| admin.guard());

@@ -41,6 +41,12 @@ const QUIET_HOURS: &str = "tests/feed/keep_alive.rs::silence_is_not_a_fault_in_q
 const BASIC: &str = "tests/feed/session.rs::credentials_are_taken_from_the_source_with_the_highest_precedence";
 
 const TOKEN: &str = "tests/feed/token.rs::a_token_is_requested_once_and_sent_on_every_connection_of_the_node";
+const CURSOR: &str =
+    "tests/feed/renewal.rs::a_connection_asks_for_the_initial_cursor_and_then_for_one_before_the_last_message";
+const RENEWAL: &str = "tests/feed/renewal.rs::an_announced_url_is_used_once_without_credentials_or_a_new_subscription";
+const SPLIT: &str = "tests/feed/messages.rs::a_list_becomes_its_elements_byte_for_byte_and_matches_apply_to_each";
+const CHANNELS: &str = "tests/feed/messages.rs::channel_numbers_are_replaced_by_names_before_the_filter";
+const SNAPSHOTS: &str = "../chaos-tests/tests/venues/snapshots.rs::a_consumer_can_start_at_any_snapshot";
 
 const OF_A_CONNECTOR: &[KeyTest] = &[
     ("websocket.url", CARRIES, "/feed?q=1"),
@@ -204,6 +210,51 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
         "twinfeed.tls.client.pem",
         "tests/feed/tls.rs::a_server_that_asks_for_a_certificate_gets_it",
         "twinfeed.tls.client.pem",
+    ),
+    ("twinfeed.cursor.field", CURSOR, "twinfeed.cursor.field"),
+    ("twinfeed.cursor.parameter", CURSOR, "twinfeed.cursor.parameter"),
+    ("twinfeed.cursor.initial", CURSOR, "twinfeed.cursor.initial"),
+    ("twinfeed.cursor.rewind", CURSOR, "twinfeed.cursor.rewind"),
+    ("twinfeed.split", SPLIT, "twinfeed.split"),
+    ("twinfeed.split.field", SPLIT, "twinfeed.split.field"),
+    (
+        "twinfeed.split.elements.max",
+        "tests/feed/messages.rs::a_list_above_the_limit_closes_the_connection_and_one_at_the_limit_is_delivered",
+        "twinfeed.split.elements.max",
+    ),
+    ("twinfeed.channel.field", CHANNELS, "twinfeed.channel.field"),
+    ("twinfeed.channel.ack.id.field", CHANNELS, "twinfeed.channel.ack.id.field"),
+    ("twinfeed.channel.ack.name.fields", CHANNELS, "twinfeed.channel.ack.name.fields"),
+    ("twinfeed.filter.match", CHANNELS, "twinfeed.filter.match"),
+    ("twinfeed.snapshot.match", SNAPSHOTS, "twinfeed.snapshot.match"),
+    ("twinfeed.snapshot.interval.ms", SNAPSHOTS, "twinfeed.snapshot.interval.ms"),
+    (
+        "twinfeed.websocket.reply.keep",
+        "tests/feed/messages.rs::with_keep_every_message_of_a_burst_is_answered_and_written",
+        "twinfeed.websocket.reply.keep",
+    ),
+    ("twinfeed.websocket.renew.match", RENEWAL, "twinfeed.websocket.renew.match"),
+    ("twinfeed.websocket.renew.url.field", RENEWAL, "twinfeed.websocket.renew.url.field"),
+    ("twinfeed.websocket.renew.resubscribe", RENEWAL, "twinfeed.websocket.renew.resubscribe"),
+    (
+        "twinfeed.websocket.outgoing.encoding",
+        "tests/feed/framing.rs::an_mqtt_session_is_opened_with_binary_messages",
+        "twinfeed.websocket.outgoing.encoding",
+    ),
+    (
+        "twinfeed.websocket.payload.dictionary.file",
+        "tests/feed/framing.rs::zstd_messages_are_read_with_a_dictionary_and_within_the_limit",
+        "twinfeed.websocket.payload.dictionary.file",
+    ),
+    (
+        "twinfeed.websocket.permessage.deflate",
+        "tests/feed/framing.rs::deflated_messages_share_their_context_across_fragments_and_ignored_messages",
+        "twinfeed.websocket.permessage.deflate",
+    ),
+    (
+        "twinfeed.dedup.fields.pattern",
+        "../dedup/tests/delivery.rs::a_pattern_selects_the_compared_part_of_a_message",
+        ".within(",
     ),
     ("twinfeed.topic.create", TOPIC, "twinfeed.topic.create"),
     (

@@ -55,7 +55,7 @@ impl UpdatePlan {
         let Some(present) = present.filter(|present| present.keeps_connections_for(next) || present.rolls_to(next))
         else {
             return Self::reopened(
-                "the filter, the compression or message identity (twinfeed.dedup.mode and its fields) changes, or there is only one \
+                "the filter, the compression, the splitting, the cursor or message identity (twinfeed.dedup.mode and its fields) changes, or there is only one \
                  subscription",
             );
         };

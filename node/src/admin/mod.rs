@@ -16,6 +16,7 @@ mod inspection;
 mod moves;
 mod nodes;
 mod offsets;
+mod probes;
 mod reads;
 mod restart;
 mod tasks;
@@ -40,7 +41,7 @@ pub(crate) use self::{
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -48,6 +49,7 @@ use crate::{
     clock::wall_ms,
     control::{NAME_BYTES_MAX, State},
     events::EventLog,
+    feed::DialOptions,
     kafka,
     model::{
         command::{Command, Proposal, request_digest},
@@ -96,6 +98,9 @@ pub struct Admin {
     kafka: Option<Arc<kafka::Options>>,
     /// Added to every configuration that is stored through this node.
     defaults: Arc<Config>,
+    /// How probes reach a feed, and the permits to run one.
+    dial: DialOptions,
+    probes: Arc<Semaphore>,
     pub(crate) events: EventLog,
     pub(crate) levels: Levels,
     pub(crate) limits: Limits,
@@ -119,7 +124,23 @@ impl Admin {
         let (gate, stop, taps) = (Arc::default(), CancellationToken::new(), Taps::default());
         let (_, streams) = watch::channel(StreamReports::new());
         let (tasks, defaults) = (watch::channel(TaskReports::new()).1, Arc::default());
-        Self { raft, view, streams, tasks, kafka: None, defaults, events, levels, limits, gate, stop, taps }
+        let (dial, probes) = (DialOptions::default(), Arc::new(Semaphore::new(probes::PROBES_MAX)));
+        Self {
+            raft,
+            view,
+            streams,
+            tasks,
+            kafka: None,
+            defaults,
+            dial,
+            probes,
+            events,
+            levels,
+            limits,
+            gate,
+            stop,
+            taps,
+        }
     }
 
     /// Sets the authentication methods that apply in addition to the cluster's tokens.
@@ -137,9 +158,9 @@ impl Admin {
         Self { tasks, kafka: Some(kafka.into()), ..self }
     }
 
-    /// Sets the defaults for connectors.
-    pub(crate) fn with_defaults(self, defaults: Config) -> Self {
-        Self { defaults: defaults.into(), ..self }
+    /// Sets the defaults for connectors, and how their feeds are reached.
+    pub(crate) fn with_connectors(self, defaults: Config, dial: DialOptions) -> Self {
+        Self { defaults: defaults.into(), dial, ..self }
     }
 
     /// Proposes a command that mirrors the request.

@@ -1,20 +1,18 @@
-//! Calls to one of AWS's credential services, through the HTTP client of `feed`. They have their own address policy:
+//! Calls to one of AWS's credential services, through `net`. They have their own address policy:
 //! only the node's operator chooses these URLs, so `[feeds]` neither restricts them nor is widened by them.
 
 use std::fmt;
 
-use bytes::Bytes;
-use http::{Method, Request, header};
-use http_body_util::Full;
+use http::Method;
 
 use super::{error::Error, response};
 use crate::{
-    feed::{self, DialOptions, Policy},
     model::{
         feed_url::Endpoint,
         network::{LINK_LOCAL, LOOPBACK, METADATA, NO_HOST, PRIVATE, TUNNELS},
         secret::Secret,
     },
+    net::{Client, HttpError, Policy, Redactor, Request, SecretSources, TlsConfigs},
 };
 
 /// An `http` or `https` URL. It is shown without its path, which may identify a container's credentials.
@@ -24,8 +22,7 @@ pub struct ServiceUrl(Endpoint);
 impl ServiceUrl {
     /// Parses a URL. Returns `None` if it is invalid, has another scheme, or has user info.
     pub fn parse(url: &str) -> Option<Self> {
-        // `http` becomes `ws` and `https` becomes `wss`, which have the same default ports.
-        let endpoint = Endpoint::parse(&format!("ws{}", url.strip_prefix("http")?)).ok()?;
+        let endpoint = Endpoint::parse_http(url)?;
         endpoint.user_info.is_none().then_some(Self(endpoint))
     }
 
@@ -75,21 +72,18 @@ impl Service<'_> {
             "" => endpoint.path_and_query.clone(),
             path => format!("{}{path}", endpoint.path_and_query.trim_end_matches('/')),
         };
-        let mut request = Request::builder().method(&call.method).uri(target).header(header::HOST, &endpoint.authority);
-        if call.method != Method::GET {
-            request = request.header(header::CONTENT_LENGTH, call.body.len());
-        }
-        if let Some((name, value)) = call.header {
-            request = request.header(name, value);
-        }
-        let Ok(request) = request.body(Full::new(Bytes::from(call.body))) else {
-            let why = "was not asked, because a token or name has characters that HTTP does not allow".to_owned();
-            return Err(Error::NoResponse { service, why });
-        };
-        let options = DialOptions { policy: policy(), ..DialOptions::default() };
-        let (status, body) = match feed::send(endpoint, request, self.ca_file, &options).await {
-            Ok((status, body)) => (status, String::from_utf8_lossy(&body).into_owned()),
-            Err(why) => return Err(Error::NoResponse { service, why }),
+        let endpoint = Endpoint { path_and_query: target, ..endpoint.clone() };
+        let headers = call.header.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let request = Request { method: call.method, headers, body: call.body.into(), ..Request::get(&endpoint) };
+        let (policy, secrets, tls) = (policy(), SecretSources::default(), TlsConfigs::default());
+        let client = Client { ca_file: self.ca_file, ..Client::new(&policy, &secrets, &tls) };
+        let (status, body) = match client.send(&request, &mut Redactor::default()).await {
+            Ok(response) => (response.status, String::from_utf8_lossy(&response.body).into_owned()),
+            Err(HttpError::InvalidRequest) => {
+                let why = "was not asked, because a token or name has characters that HTTP does not allow".to_owned();
+                return Err(Error::NoResponse { service, why });
+            }
+            Err(why) => return Err(Error::NoResponse { service, why: format!("cannot be read: {why}") }),
         };
         if status.is_success() && !response::is_failure(&body) {
             return Ok(body);

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use super::{Kafka, findings::Findings, kafka_login, secrets};
 use crate::{
-    feed::SecretSources,
     kafka,
     model::{
         connector::Config,
@@ -13,6 +12,7 @@ use crate::{
         redaction::redacted_config,
         secret::{HIDDEN, Secret},
     },
+    net::SecretSources,
 };
 
 const KEY: &str = "kafka.properties";

@@ -8,11 +8,11 @@ use std::{
 
 use super::{NodeConfig, Secrets, findings::Findings};
 use crate::{
-    feed::SecretSources,
     model::{
         connector::Config,
         secret::{Secret, SecretPart},
     },
+    net::SecretSources,
 };
 
 /// Minimum length of a secret: 96 random bits in base64.

@@ -1,21 +1,11 @@
 //! Fetches messages that no connection delivered from the feed provider's HTTP archive. Called by `pipeline`; the
 //! writer decides which of the messages to use.
 
-use std::time::Duration;
-
 use form_urlencoded::byte_serialize;
 use serde_json::value::RawValue;
-use tokio::time::timeout;
 use twinfeed_writer::BackfillRange;
 
-use super::{
-    dial::open_stream,
-    error::Error,
-    fetch::{exchange, json_request},
-    redactor::Redactor,
-    session::Subscription,
-    upgrade::excerpt,
-};
+use super::session::Subscription;
 use crate::{
     clock::wall_ns,
     model::{
@@ -23,8 +13,8 @@ use crate::{
         frame::{Frame, FrameKind},
         reply::ReplyTemplate,
         spec::{BackfillSpec, CHANNEL},
-        spec_keys::UPGRADE_TIMEOUT_MS,
     },
+    net::{Error, HttpError, Redactor, Request},
 };
 
 /// Maximum size of a response: a few thousand messages.
@@ -57,21 +47,15 @@ pub async fn backfill(feed: &Subscription, numbers: &BackfillRange) -> Result<Ve
         }
         None => None,
     };
-    sent.note_query(&endpoint.path_and_query);
-    let stream = open_stream(&endpoint, false, &feed.spec, &feed.dial, &mut sent).await.map_err(reason)?;
-    let request = json_request(&endpoint).map_err(|_| "the backfill URL is not valid in an HTTP request")?;
-    let asked = exchange(stream, request, RESPONSE_BYTES_MAX);
-    let (shown_url, limit_ms) = (&spec.url.public, feed.spec.upgrade_timeout_ms);
-    let (status, _, body) = timeout(Duration::from_millis(limit_ms), asked)
-        .await
-        .map_err(|_| format!("{shown_url} sent no complete response within {limit_ms} ms; see {UPGRADE_TIMEOUT_MS}"))?
-        .map_err(|error| error.to_string())?;
-    if !status.is_success() {
-        let words = excerpt(&body, &sent);
-        let colon = if words.is_empty() { "" } else { ": " };
-        return Err(format!("{} answered {}{colon}{words}", spec.url.public, status.as_u16()));
+    let request = Request { response_bytes_max: RESPONSE_BYTES_MAX, ..Request::get(&endpoint) };
+    let response = feed.dial.client_for(&feed.spec).send(&request, &mut sent).await.map_err(|error| match error {
+        HttpError::TimedOut { .. } => format!("{} sent {}", spec.url.public, error.reason()),
+        _ => error.reason(),
+    })?;
+    if !response.status.is_success() {
+        return Err(format!("{} {}", spec.url.public, response.refusal(&sent)));
     }
-    messages(&body, spec, message.as_ref())
+    messages(&response.body, spec, message.as_ref())
 }
 
 /// Substitutes the missing range and its channel for the placeholders in `text`.

@@ -12,43 +12,49 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::{SinkExt, StreamExt};
+use futures_util::{SinkExt, StreamExt, future::OptionFuture};
 use tokio::{
-    sync::watch,
+    sync::{broadcast, watch},
     time::{Instant, MissedTickBehavior, interval, sleep_until, timeout},
 };
 use tokio_tungstenite::tungstenite::{
     self, Message,
-    error::ProtocolError,
     protocol::{CloseFrame, frame::coding::CloseCode},
 };
 
+use tokio_util::sync::CancellationToken;
+
 use super::{
     backoff::ConnectionSummary,
+    calls::{CallOutcome, Calls},
+    cursor::SkippedCursors,
+    decoding::Decoder,
     dial::{Dialed, Socket},
-    error::{DialStage, Error, printable},
-    inflate::inflated,
-    outlet::SessionOutput,
-    protocol::{FeedProtocol, MessageClass},
+    intake::Intake,
+    outgoing::OutgoingMessages,
+    outlet::{BATCH_FRAMES_MAX, SessionOutput},
+    protocol::FeedProtocol,
     read_limit::ReadLimiter,
-    redactor::Redactor,
+    renewal::{OVERLAP, OVERLAP_BYTES_MAX},
     token::Bearer,
+    values::Values,
+    websocket_error::{closed, explain, from_websocket},
 };
-use crate::clock::{wall_ms, wall_ns};
-use crate::model::{
-    frame::{EndKind, FeedEvent, Frame, FrameKind},
-    spec::FeedSpec,
+use crate::{
+    clock::{wall_ms, wall_ns},
+    model::{
+        frame::{EndKind, Frame, FrameKind},
+        spec::FeedSpec,
+    },
+    net::{Client, DialStage, Error},
 };
 
-/// Maximum number of frames in one event.
-const BATCH_FRAMES_MAX: usize = 256;
 /// Payload size at which an event accepts no further frames.
 pub(super) const BATCH_BYTES_MAX: usize = 256 * 1024;
-/// Messages up to this size are copied: a slice keeps the whole read buffer alive, so a backlog would use more memory
-/// than it accounts for. A larger message fills most of its buffer and takes it over, or the connection would keep it.
-const COPIED_BYTES_MAX: usize = 16 * 1024;
 /// Timeout for sending the close frame. It is short so that a peer that does not read delays nothing.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
+/// Timeout for the server's close frame, if the messages before it matter.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Frames that arrive closer together than this are read in periodic batches, and the kernel buffers them meanwhile.
 /// Each read wakes this task, the writer and the relay, which is too expensive per frame on a busy feed.
 const BUSY_FRAME_INTERVAL: Duration = Duration::from_millis(2);
@@ -68,18 +74,46 @@ pub(super) enum ConnectionEnd {
     Lost(Error),
 }
 
+/// What a connection is opened with, besides its socket.
+pub(super) struct ConnectionSetup<'a> {
+    pub(super) spec: &'a FeedSpec,
+    pub(super) client: Client<'a>,
+    pub(super) outlet: &'a SessionOutput,
+    pub(super) skipped: SkippedCursors,
+    /// False if the server has carried the subscriptions over from another connection.
+    pub(super) subscribes: bool,
+    /// The receive times of committed messages, if answers wait for them.
+    pub(super) commits: Option<broadcast::Receiver<Vec<u64>>>,
+}
+
+/// The frames of a connection that is about to replace another one.
+#[derive(Default)]
+struct Overlap {
+    frames: Vec<Frame>,
+    bytes: usize,
+    ends_at: Option<Instant>,
+}
+
 /// One connection and the subscription on it.
 pub(super) struct Connection<'a> {
     socket: Socket,
-    sent: Redactor,
+    decoder: Decoder,
+    intake: Intake<'a>,
+    outgoing: OutgoingMessages,
+    values: Values,
+    /// Taken while the connection is read, like `commits`.
+    calls: Option<Box<Calls<'a>>>,
+    commits: Option<broadcast::Receiver<Vec<u64>>>,
+    /// Set until the connection has replaced its predecessor.
+    overlap: Option<Overlap>,
+    /// The server's first announcement of a disconnect.
+    announcement: watch::Sender<Option<Bytes>>,
     bearer: Option<Bearer>,
     conversation: FeedProtocol<'a>,
     inflow: ReadLimiter,
     spec: &'a FeedSpec,
-    subscription: u64,
+    pub(super) subscription: u64,
     outlet: &'a SessionOutput,
-    /// Frames read and not yet forwarded.
-    frames: Vec<Frame>,
     /// When the dial began.
     dialed_at: Instant,
     opened_at: Instant,
@@ -102,6 +136,8 @@ pub(super) struct Connection<'a> {
     unflushed_since: Option<Instant>,
     /// A write error, held back because the unread input may explain it.
     write_failed: Option<Error>,
+    /// Why a message could not be built.
+    unsendable: Option<Error>,
     /// Wall clock of the last message on this connection, in milliseconds; 0 before the first.
     last_message_ms: u64,
     /// Keep-alives received on this connection and not yet added to the status.
@@ -109,19 +145,31 @@ pub(super) struct Connection<'a> {
 }
 
 impl<'a> Connection<'a> {
-    pub(super) fn new(dialed: Dialed, spec: &'a FeedSpec, subscription: u64, outlet: &'a SessionOutput) -> Self {
+    pub(super) fn new(dialed: Dialed, setup: ConnectionSetup<'a>) -> Self {
         let now = Instant::now();
-        let Dialed { socket, sent, bearer, words, began } = dialed;
+        let Dialed { socket, outgoing, values, decoder, bearer, began } = dialed;
+        let ConnectionSetup { spec, client, outlet, skipped, subscribes, commits } = setup;
+        let calls = values.calls().next().map(|_| Box::new(Calls::new(&values, client, subscribes, now)));
+        let (mut conversation, mut intake) =
+            (FeedProtocol::new(spec, subscribes, now), Intake::new(&spec.rules, skipped));
+        conversation.has_calls = calls.as_ref().is_some_and(|calls| calls.follow_greeting());
+        intake.answers_after_commit = commits.is_some();
         Self {
             socket,
-            sent,
+            decoder,
+            intake,
+            outgoing,
+            values,
+            calls,
+            commits,
+            overlap: None,
+            announcement: watch::Sender::new(None),
             bearer,
-            conversation: FeedProtocol::new(spec, words, now),
+            conversation,
             inflow: ReadLimiter::new(spec.received_per_second_max, now),
             spec,
-            subscription,
+            subscription: rand::random(),
             outlet,
-            frames: Vec::new(),
             dialed_at: began,
             opened_at: now,
             is_open: false,
@@ -135,18 +183,40 @@ impl<'a> Connection<'a> {
             watched_at: now,
             unflushed_since: None,
             write_failed: None,
+            unsendable: None,
             last_message_ms: 0,
             keep_alives: 0,
         }
     }
 
-    /// Reads until the connection ends, the session is stopped, or `asked` requests a reconnect. Frames already read
-    /// are forwarded first. Returns no `ConnectionSummary` if the writer was never notified of a subscription.
+    pub(super) fn announcement(&self) -> watch::Receiver<Option<Bytes>> {
+        self.announcement.subscribe()
+    }
+
+    /// Subscribes and reads for the time of the overlap, or until the predecessor has ended, without forwarding anything.
+    pub(super) async fn overlap(&mut self, predecessor_ended: &CancellationToken) -> Result<(), ConnectionEnd> {
+        self.overlap = Some(Overlap::default());
+        let (_keeps_open, mut never) = watch::channel(String::new());
+        let end = self.read(&mut never, predecessor_ended).await;
+        let mut frames = self.overlap.take().unwrap_or_default().frames;
+        frames.append(&mut self.intake.frames);
+        self.intake.frames = frames;
+        end.map_or(Ok(()), Err)
+    }
+
+    /// Reads until the connection ends, the session is stopped, `asked` requests a reconnect, or it is `replaced`. Frames
+    /// already read are forwarded first. Returns no `ConnectionSummary` if the writer was never notified of a subscription.
     pub(super) async fn run(
-        mut self,
+        mut self: Box<Self>,
         asked: &mut watch::Receiver<String>,
+        replaced: &CancellationToken,
     ) -> (ConnectionEnd, Option<ConnectionSummary>) {
-        let end = self.read(asked).await;
+        asked.mark_unchanged();
+        let end = self.read(asked, replaced).await.unwrap_or_else(|| {
+            ConnectionEnd::ReconnectRequested(
+                "the server announced a disconnect, and a new connection has taken over".into(),
+            )
+        });
         match &end {
             ConnectionEnd::Stopped | ConnectionEnd::ReconnectRequested(_) => self.send_close().await,
             // Flush the reply to a close frame, which tungstenite has queued.
@@ -154,48 +224,95 @@ impl<'a> Connection<'a> {
                 let _ = timeout(CLOSE_TIMEOUT, self.socket.flush()).await;
             }
         }
+        if self.spec.rules.messages.is_distributed && matches!(end, ConnectionEnd::ReconnectRequested(_)) {
+            // No other connection has the messages that were sent before the server saw the close.
+            let (_keeps_open, mut never) = watch::channel(String::new());
+            let _ = timeout(DRAIN_TIMEOUT, Box::pin(self.read(&mut never, &CancellationToken::new()))).await;
+        }
         self.publish();
+        // Kept only for a probe.
+        if self.outlet.sent.receiver_count() > 0 {
+            self.outlet.sent.send_replace(mem::take(&mut self.values.sent));
+        }
         let summary =
             ConnectionSummary { lived: self.opened_at.elapsed(), delivered_message: self.last_message_ms > 0 };
         (end, self.is_open.then_some(summary))
     }
 
-    async fn read(&mut self, asked: &mut watch::Receiver<String>) -> ConnectionEnd {
-        let mut stopped = pin!(self.outlet.stop.cancelled());
+    /// Returns `None` if `until` is cancelled or the overlap is over; the connection can then be read further.
+    async fn read(&mut self, asked: &mut watch::Receiver<String>, until: &CancellationToken) -> Option<ConnectionEnd> {
+        let (mut stopped, mut interrupted) = (pin!(self.outlet.stop.cancelled()), pin!(until.cancelled()));
         let mut tick = interval(self.tick_period());
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut end = None;
-        loop {
+        let (mut end, mut calls, mut commits) = (None, self.calls.take(), self.commits.take());
+        let end = loop {
             if !self.is_subscribed && self.conversation.is_subscribed() && self.unflushed_since.is_none() {
                 (self.is_subscribed, self.idle_since) = (true, Instant::now());
                 // Ignore reconnect requests made for an earlier connection, or before this one was fully subscribed.
                 asked.mark_unchanged();
             }
-            if !(self.open().await && self.forward_frames().await) {
-                return ConnectionEnd::Stopped;
+            if self.overlap.is_none() && !(self.open().await && self.forward_frames().await) {
+                break Some(ConnectionEnd::Stopped);
             }
+            let overlap_ends_at = self.extend_overlap();
             if let Some(error) = end {
-                return ConnectionEnd::Lost(error);
+                break Some(ConnectionEnd::Lost(error));
             }
             self.read_at = self.read_at.max(self.inflow.read(mem::take(&mut self.polled), Instant::now()));
             let send_at = self.conversation.next_send_at().filter(|_| self.unflushed_since.is_none());
-            let send_at = send_at.map(|at| at.max(self.read_at));
+            let (send_at, is_greeted) = (send_at.map(|at| at.max(self.read_at)), self.conversation.is_greeted());
+            calls.iter_mut().for_each(|calls| calls.begin_due(&mut self.values, is_greeted));
             end = tokio::select! {
                 biased;
-                () = &mut stopped => return ConnectionEnd::Stopped,
-                reason = next(asked), if self.is_subscribed => return ConnectionEnd::ReconnectRequested(reason),
+                () = &mut stopped => break Some(ConnectionEnd::Stopped),
+                () = &mut interrupted, if self.spec.rules.renewal.is_some() => break None,
+                () = at(overlap_ends_at) => break None,
+                reason = next(asked), if self.is_subscribed => break Some(ConnectionEnd::ReconnectRequested(reason)),
                 _ = tick.tick() => self.check(),
+                Some(result) = OptionFuture::from(calls.as_mut().map(|calls| calls.next(is_greeted))) => {
+                    let outcome = calls.as_mut().map(|calls| calls.ended(result, &mut self.values));
+                    outcome.and_then(|outcome| self.called(outcome))
+                }
+                Some(received_ns) = OptionFuture::from(commits.as_mut().map(broadcast::Receiver::recv)) => {
+                    // After a lag some messages get no answer, and the server sends them again.
+                    self.conversation.committed(&received_ns.unwrap_or_default());
+                    None
+                }
                 end = self.next_batch() => end,
                 // The next batch starts by sending what is due.
-                () = until(send_at) => None,
+                () = at(send_at) => None,
             };
+        };
+        (self.calls, self.commits) = (calls, commits);
+        end
+    }
+
+    /// Sets the frames of an overlap aside, and returns when it ends.
+    fn extend_overlap(&mut self) -> Option<Instant> {
+        let (overlap, now) = (self.overlap.as_mut()?, Instant::now());
+        if !self.intake.frames.is_empty() {
+            overlap.bytes += self.intake.frames.iter().map(Frame::bytes).sum::<usize>();
+            overlap.frames.append(&mut self.intake.frames);
+            (self.alive_at, self.idle_since) = (now, now);
         }
+        overlap.ends_at = overlap.ends_at.or(self.is_subscribed.then_some(now + OVERLAP));
+        if overlap.bytes >= OVERLAP_BYTES_MAX { Some(now) } else { overlap.ends_at }
+    }
+
+    fn called(&mut self, outcome: CallOutcome) -> Option<Error> {
+        match outcome {
+            CallOutcome::Failed(error) => return Some(error),
+            CallOutcome::Subscribable => self.conversation.called(),
+            CallOutcome::KeptAlive(result) => self.outlet.report_side_task(result),
+            CallOutcome::Nothing => {}
+        }
+        None
     }
 
     /// Notifies the writer once subscribing is complete, or earlier if data arrives: on some servers a thousand
     /// subscription messages take minutes. Returns false if the session must stop.
     async fn open(&mut self) -> bool {
-        if self.is_open || (!self.is_subscribed && self.frames.is_empty()) {
+        if self.is_open || (!self.is_subscribed && self.intake.frames.is_empty()) {
             return true;
         }
         self.is_open = true;
@@ -222,9 +339,12 @@ impl<'a> Connection<'a> {
     /// Collects the frames that are readable now, without waiting for more once it has any. Control frames and
     /// keep-alives also count towards the batch limit, so that a flood of them cannot starve the timers.
     ///
-    /// Cancel safe: collected frames stay in `self.frames`.
+    /// Cancel safe: collected frames stay in `self.intake.frames`.
     fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<Option<Error>> {
         self.poll_send(cx);
+        if self.unsendable.is_some() {
+            return Poll::Ready(self.unsendable.take());
+        }
         let (mut bytes, mut received_at_ns, mut is_read) = (0, 0, false);
         // A batch larger than the queue's bound would wait for an empty queue.
         for _ in 0..BATCH_FRAMES_MAX.min(self.spec.queue_frames_max.max(1)).min(self.inflow.burst()) {
@@ -232,7 +352,7 @@ impl<'a> Connection<'a> {
             self.polled += usize::from(next.is_ready());
             let (kind, payload) = match next {
                 // Return after non-data too: an acknowledgement may unblock the next subscription message.
-                Poll::Pending if is_read || !self.frames.is_empty() => return Poll::Ready(None),
+                Poll::Pending if is_read || !self.intake.frames.is_empty() => return Poll::Ready(None),
                 Poll::Pending => match self.write_failed.take() {
                     Some(error) => return Poll::Ready(Some(error)),
                     None => return Poll::Pending,
@@ -263,35 +383,33 @@ impl<'a> Connection<'a> {
                 Err(error) => return Poll::Ready(Some(error)),
             }
             is_read = true;
-            if bytes >= BATCH_BYTES_MAX {
+            if bytes >= BATCH_BYTES_MAX || self.intake.frames.len() >= BATCH_FRAMES_MAX {
                 break;
             }
         }
         Poll::Ready(None)
     }
 
-    /// Classifies a message and returns its size. Data is queued for forwarding; anything else is consumed here.
-    fn take(&mut self, mut frame: Frame) -> Result<usize, Error> {
-        let is_compressed = frame.kind == FrameKind::Binary && !frame.payload.is_empty();
-        if let Some(how) = self.spec.payload_compression.filter(|_| is_compressed) {
-            frame = inflated(frame, how, self.spec.message_bytes_max)?;
-        }
+    /// Takes a message and returns its size. Data is queued for forwarding; anything else is consumed here.
+    fn take(&mut self, frame: Frame) -> Result<usize, Error> {
+        let frame = self.decoder.decode(frame, self.socket.get_mut().take_deflated())?;
         let size = frame.payload.len();
-        let received =
-            if frame.is_keep_alive() { MessageClass::Control } else { self.conversation.classify(&frame.payload) };
-        match received {
-            MessageClass::Data if size > COPIED_BYTES_MAX => self.frames.push(frame),
-            MessageClass::Data => self.frames.push(Frame { payload: Bytes::copy_from_slice(&frame.payload), ..frame }),
-            MessageClass::Rejection => return Err(self.rejected(&frame.payload)),
-            MessageClass::Control | MessageClass::Heartbeat => {
-                self.alive_at = Instant::now();
-                if received == MessageClass::Heartbeat {
-                    self.idle_since = self.alive_at;
-                }
-                self.keep_alives += 1;
-            }
+        self.intake.take(frame, &mut self.conversation)?;
+        if self.intake.control.count == 0 && self.intake.control.rejection.is_none() {
+            return Ok(size);
         }
-        Ok(size)
+        let control = mem::take(&mut self.intake.control);
+        (self.alive_at, self.keep_alives) = (Instant::now(), self.keep_alives + control.count);
+        if control.has_heartbeat {
+            self.idle_since = self.alive_at;
+        }
+        if let Some(greeting) = control.greeting {
+            self.values.greeting = greeting;
+        }
+        if control.announcement.is_some() && self.announcement.borrow().is_none() {
+            self.announcement.send_replace(control.announcement);
+        }
+        control.rejection.map_or(Ok(size), |answer| Err(self.rejected(&answer)))
     }
 
     /// Sends the messages that are due, each into an empty write buffer. Pongs for a server that does not read fill
@@ -307,7 +425,11 @@ impl<'a> Connection<'a> {
                 Poll::Ready(Ok(())) => self.unflushed_since = None,
                 Poll::Ready(Err(error)) => return self.cannot_write(error),
             }
-            let Some(message) = self.conversation.next(now) else { return };
+            let Some(due) = self.conversation.next(now) else { return };
+            let message = match self.outgoing.build(&due, &mut self.values, wall_ns()) {
+                Ok(message) => message,
+                Err(error) => return self.unsendable = Some(error),
+            };
             match self.socket.start_send_unpin(message) {
                 Ok(()) => self.unflushed_since = Some(now),
                 Err(error) => return self.cannot_write(error),
@@ -317,17 +439,17 @@ impl<'a> Connection<'a> {
 
     fn cannot_write(&mut self, error: tungstenite::Error) {
         self.unflushed_since = None;
-        self.write_failed = Some(Error::from_websocket(error, self.spec.message_bytes_max));
+        self.write_failed = Some(from_websocket(error, self.spec.message_bytes_max));
     }
 
     /// Forwards the collected frames, waiting for space in the inbox. Returns false if the session must stop.
     async fn forward_frames(&mut self) -> bool {
-        let Some(last) = self.frames.last() else { return true };
+        let Some(last) = self.intake.frames.last() else { return true };
         let (is_first, received_at_ms) = (self.last_message_ms == 0, last.received_at_ns / 1_000_000);
-        let space = self.frames.len();
-        let frames = mem::replace(&mut self.frames, Vec::with_capacity(space));
+        let space = self.intake.frames.len();
+        let frames = mem::replace(&mut self.intake.frames, Vec::with_capacity(space.min(BATCH_FRAMES_MAX)));
         let full_since = Instant::now();
-        if !self.outlet.send(FeedEvent::Frames { subscription: self.subscription, frames }).await {
+        if !self.outlet.send_frames(self.subscription, frames, self.spec).await {
             return false;
         }
         self.last_message_ms = received_at_ms;
@@ -411,35 +533,20 @@ impl<'a> Connection<'a> {
     fn rejected(&self, answer: &[u8]) -> Error {
         // The token may have been sent in a subscription message.
         self.bearer.iter().for_each(Bearer::refused);
-        let quoted = self.sent.quoted(answer);
+        let quoted = self.values.sent.quoted(answer);
         Error::ended(EndKind::Rejected, format!("the server rejected the subscription: {quoted}"))
     }
 
-    /// Reports the server's close frame verbatim. Tungstenite would replace an unregistered code with its own.
     fn closed(&self) -> Error {
-        let why = match self.socket.get_ref().closed() {
-            None => "the server closed the connection without a code".into(),
-            Some((code, reason)) => {
-                let reason = printable(&self.sent.redact(&reason), 123);
-                let gap = if reason.is_empty() { "" } else { " " };
-                format!("the server closed the connection: {code}{gap}{reason}")
-            }
-        };
-        Error::ended(EndKind::Closed, why)
+        closed(self.socket.get_ref().closed(), &self.values.sent)
     }
 
     fn broken(&self, error: tungstenite::Error) -> Error {
-        use tungstenite::Error as E;
-        // A close frame whose reason is not valid UTF-8 still counts as a close.
-        let may_be_close = matches!(error, E::Utf8(_) | E::Protocol(ProtocolError::InvalidCloseSequence));
-        if may_be_close && self.socket.get_ref().closed().is_some() {
-            return self.closed();
-        }
-        Error::from_websocket(error, self.spec.message_bytes_max)
+        explain(error, self.socket.get_ref().closed(), &self.values.sent, self.spec.message_bytes_max)
     }
 }
 
-async fn until(at: Option<Instant>) {
+async fn at(at: Option<Instant>) {
     match at {
         Some(at) => sleep_until(at).await,
         None => pending().await,

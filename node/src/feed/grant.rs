@@ -1,27 +1,19 @@
 //! The OAuth 2.0 client credentials grant (RFC 6749, section 4.4): one request to a token server, and the parsing of
-//! its response. `dial` opens the connection; `token` caches the result.
+//! its response. `token` caches the result.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use bytes::Bytes;
 use form_urlencoded::{Serializer, byte_serialize};
-use http::{HeaderMap, Request, StatusCode, header};
-use http_body_util::Full;
+use http::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{
-    dial::Bytestream,
-    error::{Error, RETRY_AFTER_MAX, printable},
-    fetch::{ERROR_SHOWN_CHARS, ExchangeError, RESPONSE_BYTES_MAX, exchange},
-    redactor::Redactor,
-    retry_after::retry_after,
-    secrets::SecretSources,
-    token::Token,
-    upgrade::{USER_AGENT, excerpt},
+use super::token::Token;
+use crate::{
+    model::{feed_url::Endpoint, spec::OAuth2Spec},
+    net::{Client, DialStage, Error, HttpError, Redactor, Request, Response, SecretSources},
 };
-use crate::model::{feed_url::Endpoint, spec::OAuth2Spec};
 
 /// Minimum time for which a failure is cached, so that a thousand connections do not each repeat the request.
 const WAIT_MIN: Duration = Duration::from_secs(1);
@@ -38,24 +30,13 @@ pub(super) struct TokenRequest {
 /// The cause of a failed token request.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TokenError {
-    /// The connection failed or the request timed out.
     #[error("{}", .0.reason())]
-    Dial(Error),
-    #[error("the URL is not valid in an HTTP request")]
-    InvalidUrl,
-    #[error(transparent)]
-    Exchange(ExchangeError),
+    NoResponse(HttpError),
     #[error("the server answered {} without a usable access_token", .0.as_u16())]
     NoUsableToken(StatusCode),
-    /// `detail` is the server's explanation, redacted. It may be empty.
-    #[error("{}", refusal(*.status, .detail))]
-    Refused { status: StatusCode, detail: String },
-}
-
-fn refusal(status: StatusCode, detail: &str) -> String {
-    let hint = if status.is_redirection() { " (redirect not followed: configure the final URL)" } else { "" };
-    let colon = if detail.is_empty() { "" } else { ": " };
-    format!("the server answered {}{hint}{colon}{detail}", status.as_u16())
+    /// With the status and the server's explanation, redacted.
+    #[error("the server {0}")]
+    Refused(String),
 }
 
 /// A failed token request.
@@ -120,53 +101,43 @@ impl TokenRequest {
         })
     }
 
-    /// Requests a token over `stream`.
-    pub(super) async fn send(&self, stream: Box<dyn Bytestream>, sent: &Redactor) -> Result<Token, TokenFailure> {
-        let (status, headers, body) =
-            exchange(stream, self.request()?, RESPONSE_BYTES_MAX).await.map_err(TokenError::Exchange)?;
-        parse_token_response(status, &headers, &body, sent)
-    }
-
-    fn request(&self) -> Result<Request<Full<Bytes>>, TokenError> {
-        let mut request = Request::post(&self.path_and_query)
-            .header(header::HOST, &self.authority)
-            .header(header::USER_AGENT, USER_AGENT)
-            .header(header::ACCEPT, "application/json")
-            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
-        if let Some(authorization) = &self.authorization {
-            request = request.header(header::AUTHORIZATION, authorization);
-        }
-        request.body(Full::from(self.form.clone())).map_err(|_| TokenError::InvalidUrl)
+    /// Requests a token. The client certificate is not presented to the token server.
+    pub(super) async fn send(
+        &self,
+        client: Client<'_>,
+        server: &Endpoint,
+        mut sent: Redactor,
+    ) -> Result<Token, TokenFailure> {
+        let mut headers = vec![("Content-Type".to_owned(), "application/x-www-form-urlencoded".to_owned())];
+        headers.extend(self.authorization.clone().map(|value| ("Authorization".to_owned(), value)));
+        let request = Request { method: Method::POST, headers, body: self.form.clone().into(), ..Request::get(server) };
+        let response = client.send(&request, &mut sent).await.map_err(|error| {
+            TokenError::NoResponse(match error {
+                HttpError::TimedOut { limit_ms } => Error::TimedOut { stage: DialStage::Token, limit_ms }.into(),
+                other => other,
+            })
+        })?;
+        parse_token_response(&response, &sent)
     }
 }
 
 /// Extracts the token, or the server's error, from a response. A 2xx body is never quoted: it may still hold a token.
-fn parse_token_response(
-    status: StatusCode,
-    headers: &HeaderMap,
-    body: &[u8],
-    sent: &Redactor,
-) -> Result<Token, TokenFailure> {
-    let response: TokenResponse = serde_json::from_slice(body).unwrap_or_default();
-    if status.is_success() {
+fn parse_token_response(response: &Response, sent: &Redactor) -> Result<Token, TokenFailure> {
+    let body: TokenResponse = serde_json::from_slice(&response.body).unwrap_or_default();
+    if response.status.is_success() {
         // Accept only characters that are safe in both a header and a JSON string.
-        let is_usable =
-            response.access_token.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\'));
-        if response.access_token.is_empty() || !is_usable {
-            return Err(TokenError::NoUsableToken(status).into());
+        let is_usable = body.access_token.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\'));
+        if body.access_token.is_empty() || !is_usable {
+            return Err(TokenError::NoUsableToken(response.status).into());
         }
-        let seconds = response.expires_in.as_u64().or_else(|| response.expires_in.as_str()?.parse().ok());
-        return Ok(Token::new(response.access_token, seconds.map(Duration::from_secs)));
+        let seconds = body.expires_in.as_u64().or_else(|| body.expires_in.as_str()?.parse().ok());
+        return Ok(Token::new(body.access_token, seconds.map(Duration::from_secs)));
     }
-    let detail = match (response.error.as_str(), response.error_description.as_str()) {
-        ("", _) => excerpt(body, sent),
-        (error, "") => printable(&sent.redact(error), ERROR_SHOWN_CHARS),
-        (error, description) => printable(&sent.redact(&format!("{error}: {description}")), ERROR_SHOWN_CHARS),
+    let refusal = match (body.error.as_str(), body.error_description.as_str()) {
+        ("", _) => response.refusal(sent),
+        (error, "") => response.refusal_with(&sent.redact(error)),
+        (error, description) => response.refusal_with(&sent.redact(&format!("{error}: {description}"))),
     };
-    let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let wait = header(header::RETRY_AFTER)
-        .and_then(|value| retry_after(value, header(header::DATE), SystemTime::now()))
-        .unwrap_or_default();
-    let why = TokenError::Refused { status, detail };
-    Err(TokenFailure { why, wait: wait.clamp(WAIT_MIN, RETRY_AFTER_MAX) })
+    let wait = response.retry_after().unwrap_or_default().max(WAIT_MIN);
+    Err(TokenFailure { why: TokenError::Refused(refusal), wait })
 }

@@ -11,6 +11,7 @@ use std::{
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{read_ahead::ReadAhead, scan::FrameScanner};
+use crate::model::frame::FrameKind;
 
 /// Allowance for frame headers and control frames beside the message itself, in bytes.
 const OVERHEAD_BYTES: u64 = 64 * 1024;
@@ -45,9 +46,9 @@ pub(super) struct FloodGuard<S> {
 
 impl<S> FloodGuard<S> {
     /// Allows twice `message_bytes_max`: a message may arrive in fragments whose headers are as large as their content.
-    pub(super) fn new(stream: ReadAhead<S>, message_bytes_max: usize) -> Self {
+    pub(super) fn new(stream: ReadAhead<S>, message_bytes_max: usize, allows_deflate: bool) -> Self {
         let bytes_max = 2 * message_bytes_max as u64 + OVERHEAD_BYTES;
-        Self { stream, scan: FrameScanner::default(), bytes: 0, bytes_max }
+        Self { stream, scan: FrameScanner::new(allows_deflate), bytes: 0, bytes_max }
     }
 
     /// Resets the counters at the end of a watch period.
@@ -67,7 +68,12 @@ impl<S> FloodGuard<S> {
         self.scan.closed()
     }
 
-    fn count(&mut self, read: &[u8]) {
+    /// See [`FrameScanner::take_deflated`].
+    pub(super) fn take_deflated(&mut self) -> Option<FrameKind> {
+        self.scan.take_deflated()
+    }
+
+    fn count(&mut self, read: &mut [u8]) {
         self.bytes = match self.scan.read(read) {
             Some(after) => after as u64,
             None => self.bytes + read.len() as u64,
@@ -82,7 +88,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FloodGuard<S> {
         }
         let before = buf.filled().len();
         let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
-        self.count(&buf.filled()[before..]);
+        self.count(&mut buf.filled_mut()[before..]);
         polled
     }
 }

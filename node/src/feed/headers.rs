@@ -1,15 +1,17 @@
 //! Builds a connector's upgrade request headers, with references resolved. `dial` calls it for each attempt. A request
 //! has one Authorization header, by precedence: the token or user and password, the configured headers, the URL.
 
-use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderName, HeaderValue};
 
-use super::{error::Error, redactor::Redactor, secrets::SecretSources};
-use crate::model::{
-    feed_url::Endpoint,
-    secret::{Secret, SecretPart},
-    sensitive::looks_like_token,
-    spec::{FeedSpec, LoginSpec},
+use super::{deflate, escaping::Place, values::Moment};
+use crate::{
+    model::{
+        feed_url::Endpoint,
+        secret::Secret,
+        sensitive::looks_like_token,
+        spec::{FeedSpec, LoginSpec},
+    },
+    net::{Error, SecretSources, basic_authorization},
 };
 
 const AUTHORIZATION: &str = "Authorization";
@@ -27,7 +29,7 @@ pub(super) async fn headers(
     endpoint: &Endpoint,
     is_home: bool,
     secrets: &SecretSources,
-    sent: &mut Redactor,
+    moment: &mut Moment<'_>,
 ) -> Result<Headers, Error> {
     let mut headers = Headers::with_capacity(spec.headers.len() + 2);
     let may_see =
@@ -35,23 +37,26 @@ pub(super) async fn headers(
     for (name, value) in spec.headers.iter().filter(|(name, _)| may_see(name)) {
         let unusable = |what: &str| Error::Unusable(format!("header {name}: {what}"));
         HeaderName::from_bytes(name.as_bytes()).map_err(|_| unusable("bad name"))?;
-        let value = secrets.resolve(value, sent).await?;
+        let value = moment.resolve(value, Place::Header, secrets).await?;
         if !name.eq_ignore_ascii_case("user-agent") {
-            sent.note(&value);
+            moment.sent.note(&value);
         }
         headers.push((name.clone(), HeaderValue::from_bytes(value.as_bytes()).map_err(|_| unusable("bad value"))?));
     }
     if let Some(names) = spec.login.subprotocols.as_ref().filter(|names| is_home || !may_hold_token(names)) {
-        let names = secrets.resolve(names, sent).await?;
-        sent.note_tokens(&names);
+        let names = moment.resolve(names, Place::Header, secrets).await?;
+        moment.sent.note_tokens(&names);
         headers.push(("Sec-WebSocket-Protocol".into(), value(&names, "twinfeed.websocket.subprotocols")?));
+    }
+    if spec.rules.offers_deflate {
+        headers.push((deflate::HEADER.into(), HeaderValue::from_static(deflate::NAME)));
     }
     if !is_home {
         return Ok(headers);
     }
     let is_given = headers.iter().any(|(name, _)| name.eq_ignore_ascii_case(AUTHORIZATION));
-    let authorization = match login(&spec.login, secrets, sent).await? {
-        None if !is_given => endpoint.user_info.as_ref().map(|user_info| basic(user_info, sent)).transpose()?,
+    let authorization = match login(&spec.login, secrets, moment).await? {
+        None if !is_given => endpoint.user_info.as_ref().map(|user_info| basic_authorization(user_info, moment.sent)),
         login => login,
     };
     if let Some(authorization) = authorization {
@@ -62,36 +67,28 @@ pub(super) async fn headers(
 }
 
 fn may_hold_token(subprotocols: &Secret) -> bool {
-    let is_text = |part: &SecretPart<'_>| matches!(part, SecretPart::Literal(_));
-    !subprotocols.parts().iter().all(is_text)
-        || subprotocols.expose().split(',').any(|name| looks_like_token(name.trim()))
+    subprotocols.has_reference() || subprotocols.expose().split(',').any(|name| looks_like_token(name.trim()))
 }
 
-async fn login(login: &LoginSpec, secrets: &SecretSources, sent: &mut Redactor) -> Result<Option<HeaderValue>, Error> {
+async fn login(
+    login: &LoginSpec,
+    secrets: &SecretSources,
+    moment: &mut Moment<'_>,
+) -> Result<Option<HeaderValue>, Error> {
     if let Some(token) = &login.token {
-        let token = format!("Bearer {}", secrets.resolve(token, sent).await?);
-        sent.note(&token);
+        let token = format!("Bearer {}", moment.resolve(token, Place::Header, secrets).await?);
+        moment.sent.note(&token);
         return value(&token, "websocket.auth.token").map(Some);
     }
     let Some((user, password)) = &login.basic else { return Ok(None) };
-    let (user, password) = (secrets.resolve(user, sent).await?, secrets.resolve(password, sent).await?);
+    let (user, password) =
+        (moment.resolve(user, Place::Header, secrets).await?, moment.resolve(password, Place::Header, secrets).await?);
     if user.contains(':') {
         return Err(Error::Unusable(
             "twinfeed.websocket.auth.user contains a colon once its references are resolved".into(),
         ));
     }
-    basic(format!("{user}:{password}").as_bytes(), sent).map(Some)
-}
-
-/// Basic authentication (RFC 7617) with `user:password`.
-pub(super) fn basic(user_info: &[u8], sent: &mut Redactor) -> Result<HeaderValue, Error> {
-    let text = String::from_utf8_lossy(user_info);
-    let (user, password) = text.split_once(':').unwrap_or((&text, ""));
-    sent.note(user);
-    sent.note(password);
-    let basic = format!("Basic {}", BASE64_STANDARD.encode(user_info));
-    sent.note(&basic);
-    value(&basic, "the user info of the URL")
+    Ok(Some(basic_authorization(format!("{user}:{password}").as_bytes(), moment.sent)))
 }
 
 fn value(text: &str, what: &str) -> Result<HeaderValue, Error> {

@@ -1,48 +1,50 @@
 //! WebSocket input: a `Session` keeps one subscription alive and forwards its frames, in order, to the writer's inbox.
 //! Workers start one session per subscription. This module inspects a payload only where the connector's configuration
-//! describes the server's control messages. It never decides what is a duplicate, and knows neither Kafka nor Raft.
+//! describes it. It never decides what is a duplicate, and knows neither Kafka nor Raft.
 //!
-//! `dial` opens a connection (`tls`, then `upgrade`), subject to `policy` and the rate limit in `hosts`, with a token
-//! from `token` if one is needed. `connection` subscribes as `protocol` directs and reads through `guard` until the
-//! end. `session` reconnects with `backoff`. `backfill` fetches missed messages from an archive.
+//! `dial` opens a connection through `net`, subject to the rate limit in `hosts`, with a token from `token` and the
+//! `values` of its templates. `connection` subscribes as `protocol` directs, and reads through `guard`, `decoding` and
+//! `intake` until the end. `session` reconnects with `backoff`, from a `cursor`, or ahead of an announced disconnect
+//! (`renewal`). `backfill` fetches missed messages from an archive.
 
 mod backfill;
 mod backoff;
+mod calls;
+mod channels;
 mod connection;
+mod context;
+mod cursor;
+mod decoding;
+mod deflate;
 mod dial;
-mod error;
-mod fetch;
+mod escaping;
 mod grant;
 mod guard;
 mod headers;
 mod hosts;
-mod inflate;
+mod intake;
+mod lists;
+mod outgoing;
 mod outlet;
-mod policy;
 mod protocol;
-mod proxy;
 mod read_ahead;
 mod read_limit;
-mod redactor;
 mod redirect;
-mod retry_after;
+mod renewal;
 mod scan;
-mod secrets;
 mod send_limit;
 mod session;
-mod tls;
+mod signing;
 mod token;
 mod upgrade;
+mod values;
+mod websocket_error;
 
 pub use crate::deprecated::feed::*;
+pub use crate::net::{DialStage, Error, Policy, SecretSources, TlsConfigs, UpgradeRefusal};
 pub use backfill::backfill;
-pub use dial::DialOptions;
-pub use error::{DialStage, Error, UpgradeRefusal};
-pub use fetch::fetch;
-pub(crate) use fetch::send;
+pub(crate) use context::{CursorReader, StreamContext};
+pub use dial::{DialOptions, fetch};
 pub use hosts::DialLimiter;
-pub use policy::Policy;
-pub use secrets::SecretSources;
 pub use session::{Session, SessionHandle, Subscription, inbox};
-pub use tls::TlsConfigs;
 pub use token::Tokens;

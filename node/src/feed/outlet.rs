@@ -10,16 +10,22 @@ use tracing::{debug, info, warn};
 use crate::{
     clock::wall_ms,
     model::{
-        frame::{EndKind, FeedEvent},
+        frame::{EndKind, FeedEvent, Frame},
         report::SubscriptionReport,
+        spec::FeedSpec,
     },
+    net::Redactor,
     queue::{Sender, Weight},
 };
 
+/// Maximum number of frames in one event.
+pub(super) const BATCH_FRAMES_MAX: usize = 256;
 /// Shortest wait for the host's rate limit that is shown in the status.
 const WAIT_SHOWN: Duration = Duration::from_secs(1);
 /// Prefix of a wait notice. The notice is stored in `last_error`, and cleared once there is a connection.
 const WAIT_NOTICE_PREFIX: &str = "waiting ";
+/// Suffix of a failure that is retried while the connection stays open. It is cleared by the next success.
+const RETRY_NOTICE_SUFFIX: &str = "; retrying while the connection stays open";
 
 /// The output channels of a session.
 #[derive(Debug)]
@@ -29,6 +35,9 @@ pub(super) struct SessionOutput {
     pub(super) stop: CancellationToken,
     /// The redacted URL, for the log.
     pub(super) url: String,
+    /// The cursor of the last message that was sent to the writer.
+    pub(super) cursor: watch::Sender<Option<String>>,
+    pub(super) sent: watch::Sender<Redactor>,
 }
 
 impl SessionOutput {
@@ -40,6 +49,42 @@ impl SessionOutput {
             sent = self.events.send(event, weight) => sent.is_ok(),
             () = self.stop.cancelled() => false,
         }
+    }
+
+    /// Sends frames in events of the usual size: a list or an overlap may have many more.
+    pub(super) async fn send_frames(&self, subscription: u64, frames: Vec<Frame>, spec: &FeedSpec) -> bool {
+        if let Some(cursor) =
+            spec.rules.cursor.as_ref().and_then(|it| frames.iter().rev().find_map(|frame| it.of(&frame.payload)))
+        {
+            self.cursor.send_replace(Some(cursor.into_owned()));
+        }
+        if frames.len() <= BATCH_FRAMES_MAX {
+            return self.send(FeedEvent::Frames { subscription, frames }).await;
+        }
+        for frames in frames.chunks(BATCH_FRAMES_MAX).map(<[Frame]>::to_vec) {
+            if !self.send(FeedEvent::Frames { subscription, frames }).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Reports the result of a keep-alive call or a renewal, beside a connection that stays open.
+    pub(super) fn report_side_task(&self, result: Result<(), String>) {
+        match result {
+            Ok(()) => self.status.send_if_modified(|status| {
+                status.last_error.ends_with(RETRY_NOTICE_SUFFIX) && !std::mem::take(&mut status.last_error).is_empty()
+            }),
+            Err(reason) => self.status.send_if_modified(|status| {
+                let notice = format!("{reason}{RETRY_NOTICE_SUFFIX}");
+                let is_news = status.last_error != notice;
+                if is_news {
+                    warn!(url = %self.url, reason, "retrying beside the open connection");
+                    status.last_error = notice;
+                }
+                is_news
+            }),
+        };
     }
 
     pub(super) async fn opened(&self, subscription: u64, took: Duration) -> bool {

@@ -1,22 +1,28 @@
 //! The non-data messages of a connection: the server's greeting, subscription messages and their acknowledgements, and
 //! pings in both directions. Decides what to send next and classifies the server's messages. Pure: time is an argument.
-//! `connection` owns it and does the I/O; `dial` resolves the references in the outgoing messages.
+//! `connection` owns it and does the I/O; `outgoing` builds the messages.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use tokio::time::Instant;
-use tokio_tungstenite::tungstenite::Message;
 
-use super::{
-    error::{DialStage, Error},
-    send_limit::SendLimiter,
+use super::send_limit::SendLimiter;
+use crate::{
+    model::{
+        frame::EndKind,
+        spec::{FeedRules, FeedSpec, HandshakeSpec, KeepAliveSpec},
+    },
+    net::{DialStage, Error},
 };
-use crate::model::{
-    frame::EndKind,
-    reply::ReplyTemplate,
-    spec::{FeedSpec, HandshakeSpec, KeepAliveSpec},
-};
+
+/// Maximum number of messages, and of their bytes, that wait to be answered. Beyond that the oldest get no answer.
+const QUESTIONS_MAX: usize = 16_384;
+const QUESTION_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Classification of a message from the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,71 +32,121 @@ pub(super) enum MessageClass {
     Control,
     /// Like `Control`, but it resets the idle timeout.
     Heartbeat,
+    Greeting,
+    Ack,
+    /// A message that needs an answer.
+    Question,
+    /// The server is about to close the connection.
+    Announcement,
     /// The server rejects the subscription.
     Rejection,
 }
 
-/// The messages that a connection sends, with references resolved. No `Debug`: they may hold secrets.
-#[derive(Default)]
-pub(super) struct OutgoingMessages {
-    pub(super) subscription: Vec<String>,
-    pub(super) ping: Option<String>,
-    pub(super) reply: Option<ReplyTemplate<String>>,
+/// A message to send.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum DueMessage {
+    Ping,
+    TextPing,
+    /// The subscription message at this position.
+    Subscription(usize),
+    /// The answer to this message.
+    Answer(Bytes),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Awaited {
     Nothing,
     Greeting,
+    /// The HTTP calls that follow the greeting.
+    Calls,
     Ack,
 }
 
-/// Protocol state of one connection. No `Debug`: its messages may hold secrets.
+/// Protocol state of one connection.
 pub(super) struct FeedProtocol<'a> {
     spec: &'a HandshakeSpec,
     keep_alive: &'a KeepAliveSpec,
+    rules: &'a FeedRules,
     pong_timeout_ms: u64,
     /// Subscription messages that are still to be sent.
-    messages: std::vec::IntoIter<String>,
+    messages: Range<usize>,
     /// Number of those messages that need an acknowledgement.
     acks_left: usize,
     awaited: Awaited,
+    /// HTTP calls follow the greeting.
+    pub(super) has_calls: bool,
     awaited_since: Instant,
     /// A WebSocket ping is due.
     pings: bool,
-    /// The periodic text ping, and when it is next due.
-    ping: Option<(String, Instant)>,
+    /// When the periodic text ping is next due.
+    ping: Option<Instant>,
     /// When the oldest unanswered text ping was sent.
     pinged_since: Option<Instant>,
-    reply: Option<ReplyTemplate<String>>,
-    /// The pending reply to a text ping from the server. As with pongs, only the latest is sent.
-    answer: Option<String>,
+    /// The messages to answer now. Unless they are data, only the latest is answered, as with pongs.
+    questions: VecDeque<Bytes>,
+    /// The messages to answer after their commit, by receive time.
+    uncommitted: BTreeMap<u64, Bytes>,
+    question_bytes: usize,
     pace: SendLimiter,
 }
 
 impl<'a> FeedProtocol<'a> {
-    pub(super) fn new(feed: &'a FeedSpec, words: OutgoingMessages, now: Instant) -> Self {
+    /// Without `subscribes`, no subscription message is sent.
+    pub(super) fn new(feed: &'a FeedSpec, subscribes: bool, now: Instant) -> Self {
         let (spec, keep_alive) = (&feed.conversation, &feed.keep_alive);
         Self {
             spec,
             keep_alive,
             pong_timeout_ms: feed.pong_timeout_ms,
-            messages: words.subscription.into_iter(),
+            rules: &feed.rules,
+            messages: 0..if subscribes { feed.subscription_messages.len() } else { 0 },
+            has_calls: false,
             acks_left: spec.acks,
             awaited: if spec.greeting.is_some() { Awaited::Greeting } else { Awaited::Nothing },
             awaited_since: now,
             pings: false,
-            ping: words.ping.map(|text| (text, now + Duration::from_millis(keep_alive.ping_interval_ms))),
+            ping: keep_alive.ping.as_ref().map(|_| now + Duration::from_millis(keep_alive.ping_interval_ms)),
             pinged_since: None,
-            reply: words.reply,
-            answer: None,
+            questions: VecDeque::new(),
+            uncommitted: BTreeMap::new(),
+            question_bytes: 0,
             pace: SendLimiter::new(spec.messages_per_second, now),
         }
     }
 
     /// Returns true once every subscription message has been sent, and acknowledged where that is required.
     pub(super) fn is_subscribed(&self) -> bool {
-        self.awaited == Awaited::Nothing && self.messages.as_slice().is_empty()
+        self.awaited == Awaited::Nothing && self.messages.is_empty()
+    }
+
+    /// Returns true unless a greeting is still expected.
+    pub(super) fn is_greeted(&self) -> bool {
+        self.awaited != Awaited::Greeting
+    }
+
+    /// Notes that the calls that follow the greeting are complete.
+    pub(super) fn called(&mut self) {
+        self.awaited = Awaited::Nothing;
+    }
+
+    /// Schedules the answer to a message: now, or after the commit of the message that was received at `after_ns`.
+    pub(super) fn answer(&mut self, question: &[u8], after_ns: Option<u64>) {
+        let questions_max = if self.rules.messages.keeps_answered { QUESTIONS_MAX } else { 1 };
+        while self.questions.len() + self.uncommitted.len() >= questions_max || self.question_bytes > QUESTION_BYTES_MAX
+        {
+            let oldest = self.uncommitted.pop_first().map(|(_, it)| it).or_else(|| self.questions.pop_front());
+            self.question_bytes -= oldest.map_or(self.question_bytes, |it| it.len());
+        }
+        self.question_bytes += question.len();
+        match after_ns {
+            Some(received_ns) => drop(self.uncommitted.insert(received_ns, Bytes::copy_from_slice(question))),
+            None => self.questions.push_back(Bytes::copy_from_slice(question)),
+        }
+    }
+
+    /// Releases the answers to the messages with these receive times.
+    pub(super) fn committed(&mut self, received_ns: &[u64]) {
+        self.questions.extend(received_ns.iter().filter_map(|ns| self.uncommitted.remove(ns)));
     }
 
     /// Schedules a WebSocket ping for as soon as the rate limit allows.
@@ -105,8 +161,8 @@ impl<'a> FeedProtocol<'a> {
 
     /// Returns when the next message is due, or `None` if there is nothing to send.
     pub(super) fn next_send_at(&self) -> Option<Instant> {
-        let has_message = self.awaited == Awaited::Nothing && !self.messages.as_slice().is_empty();
-        if self.pings || self.answer.is_some() || has_message {
+        let has_message = self.awaited == Awaited::Nothing && !self.messages.is_empty();
+        if self.pings || !self.questions.is_empty() || has_message {
             return Some(self.pace.free_at());
         }
         self.ping_at().map(|at| at.max(self.pace.free_at()))
@@ -114,20 +170,21 @@ impl<'a> FeedProtocol<'a> {
 
     /// Returns when the next text ping is due. None is sent before an expected greeting has arrived.
     fn ping_at(&self) -> Option<Instant> {
-        self.ping.as_ref().filter(|_| self.awaited != Awaited::Greeting).map(|(_, at)| *at)
+        self.ping.filter(|_| self.is_greeted())
     }
 
     /// Returns the message to send now, if any.
-    pub(super) fn next(&mut self, now: Instant) -> Option<Message> {
+    pub(super) fn next(&mut self, now: Instant) -> Option<DueMessage> {
         if self.next_send_at()? > now {
             return None;
         }
         self.pace.sent(now);
-        if let Some(answer) = self.answer.take() {
-            return Some(Message::text(answer));
+        if let Some(question) = self.questions.pop_front() {
+            self.question_bytes -= question.len();
+            return Some(DueMessage::Answer(question));
         }
         if std::mem::take(&mut self.pings) {
-            return Some(Message::Ping(Bytes::new()));
+            return Some(DueMessage::Ping);
         }
         if self.ping_at().is_some_and(|at| at <= now) {
             return self.text_ping(now);
@@ -137,16 +194,15 @@ impl<'a> FeedProtocol<'a> {
             self.acks_left -= 1;
             (self.awaited, self.awaited_since) = (Awaited::Ack, now);
         }
-        Some(Message::text(message))
+        Some(DueMessage::Subscription(message))
     }
 
-    fn text_ping(&mut self, now: Instant) -> Option<Message> {
-        let (text, at) = self.ping.as_mut()?;
-        *at = now + Duration::from_millis(self.keep_alive.ping_interval_ms);
+    fn text_ping(&mut self, now: Instant) -> Option<DueMessage> {
+        *self.ping.as_mut()? = now + Duration::from_millis(self.keep_alive.ping_interval_ms);
         if self.keep_alive.pong.is_some() {
             self.pinged_since.get_or_insert(now);
         }
-        Some(Message::text(text.as_str()))
+        Some(DueMessage::TextPing)
     }
 
     /// Classifies a message from the server and updates the state.
@@ -156,14 +212,17 @@ impl<'a> FeedProtocol<'a> {
             return MessageClass::Rejection;
         }
         if self.awaited == Awaited::Greeting && greeting.as_ref().is_some_and(|greeting| greeting.is(message)) {
-            self.awaited = Awaited::Nothing;
-            return MessageClass::Control;
+            self.awaited = if self.has_calls { Awaited::Calls } else { Awaited::Nothing };
+            return MessageClass::Greeting;
+        }
+        if self.rules.renewal.as_ref().is_some_and(|renewal| renewal.announcement.is(message)) {
+            return MessageClass::Announcement;
         }
         if ack.as_ref().is_some_and(|ack| ack.is(message)) {
             if self.awaited == Awaited::Ack {
                 self.awaited = Awaited::Nothing;
             }
-            return MessageClass::Control;
+            return MessageClass::Ack;
         }
         self.classify_keep_alive(message)
     }
@@ -175,8 +234,7 @@ impl<'a> FeedProtocol<'a> {
             return MessageClass::Control;
         }
         if reply.as_ref().is_some_and(|(asks, _)| asks.is(message)) {
-            self.answer = self.reply.as_ref().map(|reply| reply.to(message));
-            return MessageClass::Control;
+            return MessageClass::Question;
         }
         match ignored {
             Some(ignored) if ignored.is(message) => {
@@ -207,7 +265,7 @@ impl<'a> FeedProtocol<'a> {
         }
         let limit_ms = self.spec.answer_timeout_ms;
         let stage = match self.awaited {
-            Awaited::Nothing => return None,
+            Awaited::Nothing | Awaited::Calls => return None,
             Awaited::Greeting => DialStage::Greeting,
             Awaited::Ack => DialStage::Acknowledgement,
         };
@@ -227,28 +285,22 @@ mod tests {
         ConnectorSpec::parse("c", &config).expect("valid").0.feed
     }
 
-    fn words(messages: &[&str]) -> OutgoingMessages {
-        OutgoingMessages {
-            subscription: messages.iter().map(|text| (*text).to_owned()).collect(),
-            ..OutgoingMessages::default()
-        }
-    }
-
     #[test]
     fn pings_and_pongs_count_against_the_send_rate() {
         // One message every 275 ms, which leaves a slot for a pong.
-        let feed = feed(&[("twinfeed.websocket.messages.per.second", "5")]);
+        let messages = ("twinfeed.websocket.subscription.messages", r#"["0","1","2"]"#);
+        let feed = feed(&[messages, ("twinfeed.websocket.messages.per.second", "5")]);
         let began = Instant::now();
         let at = |ms| began + Duration::from_millis(ms);
-        let mut conversation = FeedProtocol::new(&feed, words(&["0", "1", "2"]), began);
-        assert_eq!(conversation.next(began), Some(Message::text("0")));
+        let mut conversation = FeedProtocol::new(&feed, true, began);
+        assert_eq!(conversation.next(began), Some(DueMessage::Subscription(0)));
         conversation.ping();
         assert_eq!((conversation.next(at(274)), conversation.next_send_at()), (None, Some(at(275))));
-        assert_eq!(conversation.next(at(275)), Some(Message::Ping(Bytes::new())));
+        assert_eq!(conversation.next(at(275)), Some(DueMessage::Ping));
         conversation.ponged(at(300));
-        assert_eq!((conversation.next(at(824)), conversation.next(at(825))), (None, Some(Message::text("1"))));
+        assert_eq!((conversation.next(at(824)), conversation.next(at(825))), (None, Some(DueMessage::Subscription(1))));
         assert!(!conversation.is_subscribed());
-        assert_eq!(conversation.next(at(2_000)), Some(Message::text("2")));
+        assert_eq!(conversation.next(at(2_000)), Some(DueMessage::Subscription(2)));
         assert!(conversation.is_subscribed() && conversation.next_send_at().is_none());
     }
 
@@ -257,18 +309,18 @@ mod tests {
         let messages = ("twinfeed.websocket.subscription.messages", r#"["0","1"]"#);
         let feed = feed(&[messages, ("twinfeed.websocket.subscription.ack.match", "=ok")]);
         let began = Instant::now();
-        let mut conversation = FeedProtocol::new(&feed, words(&["0", "1"]), began);
-        assert_eq!(conversation.classify(b"ok"), MessageClass::Control, "an unsolicited acknowledgement");
-        assert_eq!(conversation.next(began), Some(Message::text("0")));
+        let mut conversation = FeedProtocol::new(&feed, true, began);
+        assert_eq!(conversation.classify(b"ok"), MessageClass::Ack, "an unsolicited acknowledgement");
+        assert_eq!(conversation.next(began), Some(DueMessage::Subscription(0)));
         assert_eq!((conversation.next(began), conversation.classify(b"data")), (None, MessageClass::Data));
         assert_eq!(
             (conversation.classify(b"ok"), conversation.classify(b"ok")),
-            (MessageClass::Control, MessageClass::Control)
+            (MessageClass::Ack, MessageClass::Ack)
         );
-        assert_eq!(conversation.next(began), Some(Message::text("1")));
+        assert_eq!(conversation.next(began), Some(DueMessage::Subscription(1)));
         assert!(!conversation.is_subscribed() && conversation.overdue(began).is_none());
         assert!(conversation.overdue(began + Duration::from_secs(10)).is_some());
-        assert_eq!((conversation.classify(b"ok"), conversation.is_subscribed()), (MessageClass::Control, true));
+        assert_eq!((conversation.classify(b"ok"), conversation.is_subscribed()), (MessageClass::Ack, true));
         assert!(conversation.overdue(began + Duration::from_secs(99)).is_none());
     }
 
@@ -281,23 +333,19 @@ mod tests {
         ]);
         let began = Instant::now();
         let at = |seconds| began + Duration::from_secs(seconds);
-        let mut conversation = FeedProtocol::new(
-            &feed,
-            OutgoingMessages { ping: Some("ping".into()), ..OutgoingMessages::default() },
-            began,
-        );
+        let mut conversation = FeedProtocol::new(&feed, true, began);
         assert_eq!((conversation.next(at(21)), conversation.next_send_at()), (None, None), "no greeting yet");
         assert_eq!(
             (conversation.classify(b"hello"), conversation.next_send_at()),
-            (MessageClass::Control, Some(at(20)))
+            (MessageClass::Greeting, Some(at(20)))
         );
-        assert_eq!(conversation.next(at(21)), Some(Message::text("ping")));
+        assert_eq!(conversation.next(at(21)), Some(DueMessage::TextPing));
         assert_eq!((conversation.next(at(40)), conversation.next_send_at()), (None, Some(at(41))));
         assert_eq!(
             (conversation.classify(b"pong"), conversation.overdue(at(40)).is_some()),
             (MessageClass::Control, false)
         );
-        assert_eq!(conversation.next(at(41)), Some(Message::text("ping")));
+        assert_eq!(conversation.next(at(41)), Some(DueMessage::TextPing));
         assert!(conversation.overdue(at(55)).is_none() && conversation.overdue(at(56)).is_some());
         conversation.extend_deadlines(Duration::from_secs(30));
         assert!(conversation.overdue(at(85)).is_none() && conversation.overdue(at(86)).is_some());

@@ -1,6 +1,10 @@
 //! Tracks frame boundaries in the server's byte stream, alongside tungstenite, to learn what tungstenite does not
 //! expose: where the last complete message ended, and the raw close frame. Pure; `guard` feeds it. It validates
-//! nothing: tungstenite rejects malformed frames.
+//! nothing: tungstenite rejects malformed frames. With permessage-deflate, it also marks compressed messages as binary.
+
+use std::collections::VecDeque;
+
+use crate::model::frame::FrameKind;
 
 /// Maximum payload of a control frame (RFC 6455, section 5.5).
 const CONTROL_BYTES_MAX: u64 = 125;
@@ -8,8 +12,11 @@ const CONTROL_BYTES_MAX: u64 = 125;
 const HEADER_BYTES_MAX: usize = 14;
 
 const CONTINUATION: u8 = 0;
+const TEXT: u8 = 1;
 const BINARY: u8 = 2;
 const CLOSE: u8 = 8;
+/// The bit RSV1, which marks the first frame of a compressed message.
+const COMPRESSED: u8 = 0x40;
 
 /// The position in a stream of frames.
 #[derive(Debug, Default)]
@@ -25,15 +32,39 @@ pub(super) struct FrameScanner {
     close: Option<Vec<u8>>,
     /// The current frame is the close frame to keep.
     is_kept: bool,
+    /// With permessage-deflate: for each message that has begun and is not taken yet, its kind if it is compressed.
+    deflated: Option<VecDeque<Option<FrameKind>>>,
 }
 
 impl FrameScanner {
+    pub(super) fn new(allows_deflate: bool) -> Self {
+        Self { deflated: allows_deflate.then(VecDeque::new), ..Self::default() }
+    }
+
+    /// Returns the original kind of the oldest message, if it is compressed. Must be called once for each message.
+    pub(super) fn take_deflated(&mut self) -> Option<FrameKind> {
+        self.deflated.as_mut()?.pop_front()?
+    }
+
+    /// Rewrites the first byte of a frame that begins a compressed message. RSV1 anywhere else stays an error.
+    fn unmark(&mut self, first: &mut u8) {
+        let (opcode, is_compressed) = (*first & 0x0f, *first & COMPRESSED != 0);
+        let Some(deflated) = self.deflated.as_mut().filter(|_| matches!(opcode, TEXT | BINARY)) else { return };
+        deflated.push_back(is_compressed.then_some(if opcode == TEXT { FrameKind::Text } else { FrameKind::Binary }));
+        if is_compressed {
+            *first = *first & !(COMPRESSED | opcode) | BINARY;
+        }
+    }
+
     /// Scans the next bytes. If a non-empty message ends in them, returns the number of bytes after the last such
     /// message. An empty message is a keep-alive and does not count as progress.
-    pub(super) fn read(&mut self, bytes: &[u8]) -> Option<usize> {
+    pub(super) fn read(&mut self, bytes: &mut [u8]) -> Option<usize> {
         let (mut at, mut complete_at) = (0, None);
         while at < bytes.len() {
             if self.payload_left == 0 {
+                if self.header_bytes == 0 {
+                    self.unmark(&mut bytes[at]);
+                }
                 at += self.header(&bytes[at..]);
             } else {
                 let taken = self.payload_left.min((bytes.len() - at) as u64);
@@ -130,7 +161,7 @@ mod tests {
     /// Scans `bytes` in chunks of `size`, and returns the number of bytes after the last complete message.
     fn in_pieces(bytes: &[u8], size: usize) -> (FrameScanner, usize) {
         let (mut scan, mut since) = (FrameScanner::default(), 0);
-        for piece in bytes.chunks(size) {
+        for piece in bytes.to_vec().chunks_mut(size) {
             since = scan.read(piece).unwrap_or(since + piece.len());
         }
         (scan, since)

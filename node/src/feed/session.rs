@@ -4,28 +4,33 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use tokio::{
-    sync::watch,
+    sync::{broadcast, watch},
     time::{Instant, sleep, sleep_until},
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{debug, warn};
 
 use super::{
-    backoff::Backoff,
-    connection::{Connection, ConnectionEnd},
-    dial::{DialOptions, dial},
-    error::Error,
+    backoff::{Backoff, ConnectionSummary},
+    connection::{Connection, ConnectionEnd, ConnectionSetup},
+    context::StreamContext,
+    cursor::ResumePoint,
+    dial::{DialOptions, DialTarget, dial},
     outlet::SessionOutput,
+    renewal,
 };
-use crate::model::{
-    feed_url::FeedUrl,
-    frame::{EndKind, FeedEvent},
-    report::SubscriptionReport,
-    spec::FeedSpec,
+use crate::{
+    model::{
+        feed_url::FeedUrl,
+        frame::{EndKind, FeedEvent},
+        report::SubscriptionReport,
+        spec::FeedSpec,
+    },
+    net::{Error, Redactor},
+    queue::{self, Receiver, Sender},
 };
-use crate::queue::{self, Receiver, Sender};
 
 /// Bytes that may queue between socket and writer, unless one message may be larger. About a second of a busy feed.
 const INBOX_BYTES: usize = 1024 * 1024;
@@ -66,6 +71,7 @@ pub fn inbox(spec: &FeedSpec) -> (Sender<FeedEvent>, Receiver<FeedEvent>) {
 pub struct Session {
     subscription: Subscription,
     outlet: SessionOutput,
+    context: StreamContext,
     asked: watch::Receiver<String>,
     /// Earliest time of the next dial.
     away: watch::Receiver<Instant>,
@@ -124,7 +130,24 @@ impl Session {
         let (away, until) = watch::channel(Instant::now());
         let stop = CancellationToken::new();
         let handle = SessionHandle { stop: stop.clone().drop_guard(), status: watched, asks, away };
-        (Self { subscription, outlet: SessionOutput { events: out, status, stop, url }, asked, away: until }, handle)
+        let outlet = SessionOutput {
+            events: out,
+            status,
+            stop,
+            url,
+            cursor: watch::Sender::new(None),
+            sent: watch::Sender::default(),
+        };
+        (Self { subscription, outlet, context: StreamContext::default(), asked, away: until }, handle)
+    }
+
+    /// Returns a watch of the values that the last connection sent, once it has ended.
+    pub(crate) fn sent(&self) -> watch::Receiver<Redactor> {
+        self.outlet.sent.subscribe()
+    }
+
+    pub(crate) fn with_context(self, context: StreamContext) -> Self {
+        Self { context, ..self }
     }
 
     /// Keeps the subscription alive until it is stopped or gives up. Giving up is reported in a final event.
@@ -132,7 +155,7 @@ impl Session {
         let spec = Arc::clone(&self.subscription.spec);
         let mut backoff = Backoff::new(spec.reconnect_interval_ms, spec.reconnect_backoff_max_ms);
         loop {
-            let wait = match self.attempt(&spec, &mut backoff).await {
+            let wait = match self.attempt(&mut backoff).await {
                 SessionStep::Stopped => return,
                 SessionStep::GivesUp(reason) => return self.outlet.gave_up(reason).await,
                 SessionStep::Again(wait) => wait,
@@ -150,26 +173,106 @@ impl Session {
         }
     }
 
-    /// Dials once and reads the resulting connection until it ends.
-    async fn attempt(&mut self, spec: &FeedSpec, backoff: &mut Backoff) -> SessionStep {
-        let Subscription { url, dial: options, .. } = &self.subscription;
-        // Boxed, because the dial future is larger than the connection's and short-lived: its memory is freed on
-        // connect.
-        let dialing = dial(url, spec, options, |host, wait| self.outlet.report_dial_wait(host, wait)).boxed();
-        let dialed = tokio::select! {
-            biased;
-            () = self.outlet.stop.cancelled() => return SessionStep::Stopped,
-            dialed = dialing => dialed,
+    /// Dials once, and reads the resulting connection and those that replace it until one ends.
+    async fn attempt(&self, backoff: &mut Backoff) -> SessionStep {
+        let mut connection = match self.outlet.stop.run_until_cancelled(self.connect(None)).await {
+            None => return SessionStep::Stopped,
+            Some(Ok(connection)) => connection,
+            Some(Err(error)) => return self.connect_failed(&error, backoff).await,
         };
-        let dialed = match dialed {
-            Ok(dialed) => dialed,
-            Err(error) => return self.connect_failed(&error, backoff).await,
+        let mut asked = self.asked.clone();
+        loop {
+            let (replaced, ended) = (CancellationToken::new(), CancellationToken::new());
+            let (subscription, mut announcement) = (connection.subscription, connection.announcement());
+            let reading = async {
+                let (end, summary) = connection.run(&mut asked, &replaced).await;
+                ended.cancel();
+                self.ended(subscription, end, summary, backoff).await
+            };
+            let (opened_at, outlet) = (Instant::now(), &self.outlet);
+            let renewing = async {
+                let announcement = announcement.wait_for(Option::is_some).await.ok()?.clone()?;
+                // A server that announces the end of every new connection gets the usual backoff.
+                if opened_at.elapsed() < renewal::AGE_MIN {
+                    ended.run_until_cancelled(sleep_until(opened_at + renewal::AGE_MIN)).await?;
+                }
+                let renewal = Box::pin(self.renew(&announcement, &ended));
+                outlet.stop.run_until_cancelled(renewal).await.flatten().inspect(|_| replaced.cancel())
+            };
+            match tokio::join!(reading, renewing) {
+                (SessionStep::Stopped, _) => return SessionStep::Stopped,
+                (_, Some(successor)) => connection = successor,
+                (step, None) => return step,
+            }
+        }
+    }
+
+    /// Opens a connection, to the URL that the server has announced if there is one. Boxed, because the future is larger
+    /// than a connection's and short-lived: its memory is freed on connect.
+    fn connect<'a: 'b, 'b>(&'a self, announced: Option<&'b str>) -> BoxFuture<'b, Result<Box<Connection<'a>>, Error>> {
+        let (Subscription { url, spec, dial: options }, outlet) = (&self.subscription, &self.outlet);
+        async move {
+            let ResumePoint { value, skipped } = self.resume_point().await?;
+            let target = DialTarget { url, spec, cursor: value.as_deref(), announced };
+            let dialed = dial(target, options, |host, wait| outlet.report_dial_wait(host, wait)).await?;
+            let subscribes = announced.is_none() || spec.rules.renewal.as_ref().is_some_and(|it| it.resubscribes);
+            let commits = self.context.commits.as_ref().map(broadcast::Sender::subscribe);
+            let setup =
+                ConnectionSetup { spec, client: options.client_for(spec), outlet, skipped, subscribes, commits };
+            Ok(Box::new(Connection::new(dialed, setup)))
+        }
+        .boxed()
+    }
+
+    /// Returns the position of the last committed record. In a topic without one, that of the last message read here.
+    async fn resume_point(&self) -> Result<ResumePoint, Error> {
+        let Some(spec) = &self.subscription.spec.rules.cursor else { return Ok(ResumePoint::default()) };
+        let committed = match &self.context.cursors {
+            Some(read) => {
+                read().await.map_err(|why| Error::Unusable(format!("the cursor cannot be read from Kafka: {why}")))?
+            }
+            None => None,
         };
-        let subscription = rand::random();
-        let connection = Connection::new(dialed, spec, subscription, &self.outlet);
-        let (end, summary) = connection.run(&mut self.asked).await;
+        Ok(match (committed, self.outlet.cursor.borrow().clone()) {
+            (Some(cursors), _) if !cursors.is_empty() => ResumePoint::after(&cursors, spec),
+            (_, Some(last_read)) => ResumePoint::after(&[last_read], spec),
+            // The initial cursor would repeat what the topic has.
+            (Some(_), None) => ResumePoint::default(),
+            (None, None) => ResumePoint::after(&[], spec),
+        })
+    }
+
+    /// Returns a subscribed connection that can replace the one whose end was announced. Returns `None` if an attempt
+    /// fails after that one has `ended`.
+    async fn renew(&self, announcement: &[u8], ended: &CancellationToken) -> Option<Box<Connection<'_>>> {
+        let field = self.subscription.spec.rules.renewal.as_ref()?.url.as_ref();
+        let mut url = field.and_then(|field| field.text(announcement)).filter(|url| url != "null");
+        ended.run_until_cancelled(renewal::wait_for_turn(self.context.report.clone())).await;
+        loop {
+            let error = match self.connect(url.take().as_deref()).await {
+                Err(error) => error,
+                Ok(mut successor) => match successor.overlap(ended).await {
+                    Ok(()) => return Some(successor),
+                    Err(ConnectionEnd::Lost(error)) => error,
+                    Err(_) => return None,
+                },
+            };
+            self.outlet.report_side_task(Err(format!("cannot renew the subscription: {}", error.reason())));
+            ended.run_until_cancelled(sleep(renewal::RETRY)).await?;
+        }
+    }
+
+    /// Reports the end of a connection.
+    async fn ended(
+        &self,
+        subscription: u64,
+        end: ConnectionEnd,
+        summary: Option<ConnectionSummary>,
+        backoff: &mut Backoff,
+    ) -> SessionStep {
         let (kind, reason, next) = match (end, summary) {
-            (ConnectionEnd::Stopped, _) | (ConnectionEnd::ReconnectRequested(_), None) => return SessionStep::Stopped,
+            (ConnectionEnd::Stopped, _) => return SessionStep::Stopped,
+            (ConnectionEnd::ReconnectRequested(_), None) => return SessionStep::Again(Duration::ZERO),
             (ConnectionEnd::Lost(error), None) => return self.connect_failed(&error, backoff).await,
             (ConnectionEnd::ReconnectRequested(reason), Some(summary)) => {
                 backoff.closed(summary);

@@ -142,7 +142,7 @@ mod tests {
     }
 
     fn failure() -> Result<Token, TokenFailure> {
-        Err(TokenFailure::from(TokenError::InvalidUrl))
+        Err(TokenFailure::from(TokenError::Refused(String::new())))
     }
 
     async fn text(tokens: &Tokens, answer: Result<Token, TokenFailure>) -> Result<String, String> {
@@ -165,7 +165,7 @@ mod tests {
         tokio::time::advance(second).await;
         assert_eq!(text(&tokens, token("2", 100)).await.as_deref(), Ok("2"));
         tokio::time::advance(100 * second).await;
-        assert_eq!(text(&tokens, failure()).await, Err(TokenError::InvalidUrl.to_string()));
+        assert_eq!(text(&tokens, failure()).await, Err(TokenError::Refused(String::new()).to_string()));
     }
 
     #[tokio::test(start_paused = true)]

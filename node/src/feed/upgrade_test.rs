@@ -1,6 +1,7 @@
 //! Tests of the upgrade: the request, which responses are accepted, and how a refusal is shown.
 
 use super::*;
+use crate::net::response::{BODY_SHOWN_CHARS, decode_chunked, parse};
 
 fn request(headers: &[(&str, &str)]) -> (UpgradeRequest, String) {
     let endpoint = Endpoint::parse("ws://h:1/p?q=1").expect("a URL");

@@ -138,7 +138,8 @@ pub const FEED_KEYS: &[KeyDefinition] = &[
         REPLY_MATCH,
         KeyType::Text,
         None,
-        "Match for messages to answer with twinfeed.websocket.reply.message, such as a JSON ping. They are not written to Kafka.",
+        "Match for messages to answer with twinfeed.websocket.reply.message, such as a JSON ping. They are not written to Kafka, unless \
+         twinfeed.websocket.reply.keep is set.",
     ),
     key(
         REPLY_MESSAGE,
@@ -168,7 +169,7 @@ pub const FEED_KEYS: &[KeyDefinition] = &[
     ),
     key(
         PAYLOAD_COMPRESSION,
-        KeyType::Choice(&["none", "gzip", "zlib", "deflate"]),
+        KeyType::Choice(&["none", "gzip", "zlib", "deflate", "zstd"]),
         Some("none"),
         "Compression that the server applies to messages inside binary frames. They are written decompressed, as text if they are UTF-8, and \
          twinfeed.websocket.message.bytes.max limits the decompressed size. zlib has a header, deflate has none.",

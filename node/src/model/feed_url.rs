@@ -5,10 +5,7 @@
 
 use std::fmt::Write;
 
-use super::{
-    redaction::url::shown_path,
-    secret::{Secret, SecretPart},
-};
+use super::{redaction::url::shown_path, secret::Secret};
 
 /// A configured URL, which may hold references or tokens; only its public form is ever shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,8 +39,10 @@ impl FeedUrl {
     /// The message of the original connector's validator.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = Secret::new(text.trim());
-        let endpoint = Endpoint::parse(&text.with_references_as("x"))?;
-        let public = if text.parts().len() > 1 || text.is_reference() {
+        // The value of a variable may be the whole URL.
+        let scheme = if text.expose().starts_with("${var:") { "wss://" } else { "" };
+        let endpoint = Endpoint::parse(&format!("{scheme}{}", text.with_references_as("x")))?;
+        let public = if text.has_reference() {
             // The reference may be the host itself: show it unresolved, and drop the query.
             public_url(text.expose())
         } else {
@@ -58,6 +57,12 @@ impl Endpoint {
     pub(crate) fn address(&self) -> String {
         let Self { host, port, .. } = self;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+
+    /// Splits an `http` or `https` URL, which has the same parts and default ports.
+    pub(crate) fn parse_http(url: &str) -> Option<Self> {
+        let (scheme, rest) = url.trim().split_at_checked("http".len())?;
+        Self::parse(&format!("ws{rest}")).ok().filter(|_| scheme.eq_ignore_ascii_case("http"))
     }
 
     /// Splits a URL.
@@ -182,11 +187,8 @@ impl<'a> UrlParts<'a> {
     pub(super) fn of(url: &'a str) -> Self {
         // The URL with letters in place of its references, so that offsets are the same in both.
         let mut shape = String::with_capacity(url.len());
-        for part in Secret::new(url).parts() {
-            match part {
-                SecretPart::Literal(text) => shape.push_str(text),
-                _ => shape.push_str(&"x".repeat(url[shape.len()..].find('}').map_or(0, |end| end + 1))),
-            }
+        for (text, is_reference) in Secret::new(url).segments() {
+            shape.push_str(&if is_reference { "x".repeat(text.len()) } else { text.to_owned() });
         }
         let fragment_at = shape.find('#').unwrap_or(url.len());
         let query_at = shape[..fragment_at].find('?').unwrap_or(fragment_at);

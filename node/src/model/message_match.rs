@@ -8,9 +8,11 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 use serde_json::value::RawValue;
 use twinfeed_dedup::{PointerError, pointer_names};
 
+use super::encoding::Encoding;
+
 /// The language in one sentence, for the documentation of keys and for errors.
 pub const LANGUAGE: &str = "/a/b=text (the field at a JSON pointer has this value), /a/b (the field exists), 'text' (the message contains it), \
-     =text (the whole message equals it), or * (any message), joined by && and ||";
+     =text (the whole message equals it), 0x2002 (it begins with these bytes), or * (any message), joined by && and ||";
 
 /// Conditions on a message. It matches if all conditions of any one list hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +25,7 @@ enum Condition {
     Anything,
     Contains(String),
     Equals(String),
+    Begins(Vec<u8>),
     Has(Pointer),
     Is(Pointer, String),
 }
@@ -80,6 +83,11 @@ impl Condition {
             }
             return Ok((Self::Contains(quoted.to_owned()), rest));
         }
+        if let Some(rest) = text.strip_prefix("0x") {
+            let (digits, rest) = rest.split_at(end(rest));
+            let bytes = Encoding::Hex.decode(digits.as_bytes()).filter(|bytes| !bytes.is_empty());
+            return Ok((Self::Begins(bytes.ok_or("0x must be followed by pairs of hexadecimal digits")?), rest));
+        }
         if !text.starts_with(['/', '=']) {
             let found = if text.is_empty() { "nothing" } else { text };
             return Err(format!("expected a condition, found {found}"));
@@ -111,6 +119,7 @@ impl Condition {
             Self::Anything => true,
             Self::Contains(text) => contains(message, text.as_bytes()),
             Self::Equals(text) => message.trim_ascii() == text.as_bytes(),
+            Self::Begins(bytes) => message.starts_with(bytes),
             Self::Has(pointer) => pointer.find(message).is_some(),
             Self::Is(pointer, expected) => pointer.text(message).is_some_and(|text| text == expected.as_str()),
         }
@@ -172,6 +181,12 @@ impl Pointer {
         let found = self.find(message)?;
         let text = if found.starts_with('"') { serde_json::from_str::<String>(found).ok() } else { None };
         Some(text.map_or(Cow::Borrowed(found), Cow::Owned))
+    }
+}
+
+impl fmt::Display for Pointer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|name| write!(f, "/{}", name.replace('~', "~0").replace('/', "~1")))
     }
 }
 

@@ -16,6 +16,7 @@ use super::{
         AUTH_PASSWORD, AUTH_USER, CLIENT_PEM, OAUTH2_CLIENT_SECRET, OAUTH2_PARAMETERS, OAUTH2_TOKEN_URL, PING_MESSAGE,
         PROXY_URL, REPLY_MESSAGE, SUBPROTOCOLS,
     },
+    rule_keys::variable_key,
     secret::{HIDDEN, Secret},
     sensitive::{looks_like_token, names_login, sensitive, suspicious},
     spec_keys as keys,
@@ -85,6 +86,7 @@ pub(super) fn redacted_value(key: &str, value: &str) -> String {
         SUBPROTOCOLS if is_secret_header("Sec-WebSocket-Protocol", value) => HIDDEN.into(),
         "connection.url" => jdbc::redacted_jdbc_url(value),
         _ if keys::definition(key).is_some() => value.into(),
+        _ if variable_key(key).is_some() => redacted_variable(key, value),
         _ if kind_in_a_class(key) == Some(KeyKind::Password) => unless_reference(value),
         _ if kind_in_a_class(key).is_some() => value.into(),
         _ if sensitive(key) => unless_reference(value),
@@ -94,6 +96,17 @@ pub(super) fn redacted_value(key: &str, value: &str) -> String {
             _ => HIDDEN.into(),
         },
         _ => value.into(),
+    }
+}
+
+/// Redacts a key of a variable. Its name says nothing about the key, even if it is `token`.
+fn redacted_variable(key: &str, value: &str) -> String {
+    match variable_key(key).unwrap_or_default().1 {
+        "type" | "algorithm" | "encoding" | "key.encoding" | "method" | "pointer" | "interval.ms" => value.into(),
+        "url" => redacted_url(value),
+        "headers" => redacted_headers(value),
+        "message" | "body" | "claims" | "header" => redacted_message(value),
+        _ => unless_reference(value),
     }
 }
 
@@ -179,7 +192,7 @@ fn redacted_messages(text: &str) -> String {
 }
 
 /// Redacts a subscription message. Returns it unchanged if it holds no secret.
-fn redacted_message(text: &str) -> String {
+pub(crate) fn redacted_message(text: &str) -> String {
     if Secret::new(text.trim()).is_reference() {
         return text.to_owned();
     }

@@ -37,6 +37,10 @@ impl ReplyTemplate {
         self.0.iter().map(|(text, _)| text)
     }
 
+    pub(super) fn pieces(&self) -> &[(Secret, Option<Pointer>)] {
+        &self.0
+    }
+
     /// Returns the template with its literal texts replaced. `texts` must have one for each.
     pub fn with_texts(&self, texts: Vec<String>) -> ReplyTemplate<String> {
         ReplyTemplate(

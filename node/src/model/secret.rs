@@ -2,7 +2,9 @@
 //! providers. Used by the connector specification and resolved by `feed` when it connects. Nothing here reads the
 //! environment or a file: references stay unresolved in every output.
 
-use std::fmt;
+use std::{fmt, ops::Range};
+
+use super::template::is_computed;
 
 /// The text shown instead of a hidden value.
 pub const HIDDEN: &str = "[hidden]";
@@ -56,8 +58,38 @@ impl Secret {
 
     /// Returns whether the text consists only of references, so that showing it reveals nothing.
     pub fn is_reference(&self) -> bool {
-        let parts = self.parts();
-        !parts.is_empty() && parts.iter().all(|part| !matches!(part, SecretPart::Literal(_)))
+        !self.is_empty() && self.segments().all(|(_, is_reference)| is_reference)
+    }
+
+    pub(crate) fn has_reference(&self) -> bool {
+        self.segments().any(|(_, is_reference)| is_reference)
+    }
+
+    pub(crate) fn starts_with_reference(&self) -> bool {
+        self.segments().next().is_some_and(|(_, is_reference)| is_reference)
+    }
+
+    /// Splits the text as written into literal text, and references to secrets or to computed values, which are marked.
+    pub(crate) fn segments(&self) -> impl Iterator<Item = (&str, bool)> {
+        let mut from = 0;
+        let end = self.0.len()..self.0.len();
+        let spans = self.spans(|inside| is_computed(inside) || parse_reference(inside).is_some()).chain([end]);
+        let around = move |span: Range<usize>| {
+            let before = std::mem::replace(&mut from, span.end)..span.start;
+            [(&self.0[before], false), (&self.0[span], true)]
+        };
+        spans.flat_map(around).filter(|(text, _)| !text.is_empty())
+    }
+
+    /// Returns each `${…}` whose inside `is_reference` accepts.
+    fn spans(&self, is_reference: impl Fn(&str) -> bool) -> impl Iterator<Item = Range<usize>> {
+        let (mut braces, mut at) = (self.0.match_indices('}').map(|(at, _)| at).peekable(), 0);
+        self.0.match_indices("${").filter_map(move |(start, _)| {
+            let end =
+                first_from(&mut braces, start).filter(|end| start >= at && is_reference(&self.0[start + 2..*end]))?;
+            at = end + 1;
+            Some(start..at)
+        })
     }
 
     /// Returns the problem with the first invalid reference, if any: `${name:…}` with an unknown provider would be sent
@@ -94,21 +126,13 @@ impl Secret {
 
     /// Splits the text into references and literal text.
     pub fn parts(&self) -> Vec<SecretPart<'_>> {
-        let mut parts = Vec::new();
-        let (mut literal_from, mut at) = (0, 0);
-        let mut braces = self.0.match_indices('}').map(|(at, _)| at).peekable();
-        while let Some(start) = self.0[at..].find("${").map(|i| i + at) {
-            let Some(end) = first_from(&mut braces, start) else { break };
-            let Some(reference) = parse_reference(&self.0[start + 2..end]) else {
-                at = start + 2;
-                continue;
-            };
-            at = end + 1;
-            if literal_from < start {
-                parts.push(SecretPart::Literal(&self.0[literal_from..start]));
+        let (mut parts, mut literal_from) = (Vec::new(), 0);
+        for span in self.spans(|inside| parse_reference(inside).is_some()) {
+            if literal_from < span.start {
+                parts.push(SecretPart::Literal(&self.0[literal_from..span.start]));
             }
-            parts.push(reference);
-            literal_from = at;
+            parts.extend(parse_reference(&self.0[span.start + 2..span.end - 1]));
+            literal_from = span.end;
         }
         if literal_from < self.0.len() {
             parts.push(SecretPart::Literal(&self.0[literal_from..]));
@@ -118,12 +142,7 @@ impl Secret {
 
     /// Returns the text with every reference replaced by `with`, to validate the shape of an unresolved value.
     pub fn with_references_as(&self, with: &str) -> String {
-        let shown = |part: &SecretPart<'_>| match part {
-            SecretPart::Token => with.to_owned(),
-            SecretPart::Literal(text) => (*text).to_owned(),
-            SecretPart::Env(_) | SecretPart::File { .. } | SecretPart::Directory { .. } => with.to_owned(),
-        };
-        self.parts().iter().map(shown).collect()
+        self.segments().map(|(text, is_reference)| if is_reference { with } else { text }).collect()
     }
 }
 

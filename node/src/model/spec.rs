@@ -14,10 +14,13 @@ mod message_syntax;
 mod oauth2;
 mod policy;
 mod records;
+mod rules;
 mod task;
+mod templates;
 mod topic;
 mod transport;
 mod unknown;
+mod variables;
 
 use serde_json::value::RawValue;
 use twinfeed_dedup::{Distinct, MessageIdentity};
@@ -28,7 +31,7 @@ use super::{
     connector::{Config, Redundancy},
     feed_keys::{RECEIVED_PER_SECOND_MAX, SUBSCRIPTION_MESSAGES_MAX},
     feed_url::FeedUrl,
-    secret::{Secret, SecretPart},
+    secret::Secret,
     spec_keys::{self as keys, KeyType, OutOfRange},
 };
 pub use crate::deprecated::model_spec::*;
@@ -42,9 +45,13 @@ pub use login::LoginSpec;
 pub use oauth2::OAuth2Spec;
 pub use policy::{PartitionChoice, RecordPolicy};
 pub use records::{RecordSpec, TopicsByValue};
+pub use rules::FeedRules;
+pub(crate) use rules::{ChannelSpec, CursorSpec, SplitSpec};
 pub(crate) use task::{ErrorPolicy, TASKS_PER_CONNECTOR_MAX, TaskSpec, TopicSelection, is_resolved};
+pub(crate) use templates::NamedVariable;
 pub use topic::{TopicGroup, TopicSettings, TopicSpec, check_topic_name};
 pub use transport::TransportSpec;
+pub(crate) use variables::{Hash, HttpCall, JwtAlgorithm, SigningKey, Variable};
 
 /// A connector as the data plane needs it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,6 +117,7 @@ pub struct FeedSpec {
     pub queue_frames_max: usize,
     /// Maximum messages read per second on each connection, including keep-alives and pings.
     pub received_per_second_max: u32,
+    pub rules: FeedRules,
 }
 
 /// A validation error for one key.
@@ -159,6 +167,7 @@ impl ConnectorSpec {
         let when_full = reader.when_full();
         let dedup_span_ms = reader.unsigned(keys::DEDUP_SPAN_MS);
         let (identity, distinct) = reader.copies();
+        feed.iter().for_each(|feed| reader.check_cursor_is_compared(&feed.rules, &identity));
         let [holdback_ms, lost_wait_ms] =
             [keys::DEDUP_HOLDBACK_MS, keys::DEDUP_LOST_WAIT_MS].map(|key| reader.unsigned(key));
         let producer_overrides = reader.under(keys::PRODUCER_OVERRIDE_PREFIX, &[]);
@@ -195,6 +204,9 @@ impl ConnectorSpec {
             && (&self.identity, self.distinct) == (&next.identity, next.distinct)
             && self.feed.keep_alive.ignored == next.feed.keep_alive.ignored
             && self.feed.payload_compression == next.feed.payload_compression
+            && self.feed.rules.messages == next.feed.rules.messages
+            && self.feed.rules.cursor.as_ref().map(|it| &it.field)
+                == next.feed.rules.cursor.as_ref().map(|it| &it.field)
     }
 
     /// Returns whether `next` needs no reconnect: it differs only in how records are built, routed and produced, or adds
@@ -375,7 +387,9 @@ impl ConfigReader<'_> {
             payload_compression: self.payload_compression(),
             queue_frames_max: self.unsigned(keys::MESSAGE_QUEUE_SIZE) as usize,
             received_per_second_max: self.unsigned(RECEIVED_PER_SECOND_MAX) as u32,
+            rules: self.rules(),
         };
+        self.check_outgoing(&spec);
         spec.primary_url = primary_url?;
         Some(spec)
     }
@@ -424,7 +438,7 @@ impl ConfigReader<'_> {
 
     fn warn_if_raw(&mut self, key: &str, secret: &Secret) {
         // `Bearer ${env:TOKEN}` is fine: what matters is that the secret part is not in the configuration.
-        if secret.parts().iter().all(|part| matches!(part, SecretPart::Literal(_))) {
+        if !secret.has_reference() {
             self.warn(key, "a raw secret is stored in the cluster state; use ${env:…} or ${file:…}");
         }
     }

@@ -2,7 +2,7 @@
 //! `spec` validates values against it, the API answers `config/validate` from it, and the reference documentation of
 //! the keys is generated from it. It holds no logic.
 
-use super::feed_keys::FEED_KEYS;
+use super::{feed_keys::FEED_KEYS, rule_keys::RULE_KEYS};
 pub use crate::deprecated::model_spec_keys::*;
 
 /// The class name of the connector this cluster runs, and the aliases that Kafka Connect would accept for it.
@@ -335,12 +335,13 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
     ),
     key(
         DEDUP_MODE,
-        KeyType::Choice(&["content", "fields", "distinct", "sequence"]),
+        KeyType::Choice(&["content", "fields", "distinct", "sequence", "none"]),
         Some("content"),
         "How two messages are recognised as copies; the first to arrive is written unchanged. content: by all their bytes. fields: by the \
          values of JSON fields, for feeds that put connection-specific data into each message. distinct: also drops messages that the feed \
          itself repeats within twinfeed.dedup.span.ms, for feeds with an id in each message. sequence: by sequence number; missing numbers \
-         are reported as a gap, and order can be restored. Changing the mode restarts the stream.",
+         are reported as a gap, and order can be restored. none: both subscriptions are written, for feeds that send each message to one \
+         connection only. Changing the mode restarts the stream.",
     ),
     key(
         DEDUP_FIELDS_EXCLUDE,
@@ -355,7 +356,7 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
         KeyType::Text,
         None,
         "The inverse of twinfeed.dedup.fields.exclude: JSON pointers to the only fields that are compared. A message that has none of them is \
-         compared byte for byte.",
+         compared byte for byte. With twinfeed.dedup.mode=none, they identify a message that the server sends again.",
     )
     .low(),
     key(
@@ -530,7 +531,7 @@ pub const FRAMEWORK_KEYS: &[KeyDefinition] = &[
 
 /// Returns all keys that have an effect.
 pub fn all() -> impl Iterator<Item = &'static KeyDefinition> {
-    CONNECTOR_KEYS.iter().chain(TWINFEED_KEYS).chain(FEED_KEYS).chain(FRAMEWORK_KEYS)
+    CONNECTOR_KEYS.iter().chain(TWINFEED_KEYS).chain(FEED_KEYS).chain(RULE_KEYS).chain(FRAMEWORK_KEYS)
 }
 
 /// Returns the definition of `name`, if that key has an effect.

@@ -467,7 +467,7 @@ fn what_cannot_be_compared_is_refused_with_the_reason() {
     };
     let (mode, include) = (("twinfeed.dedup.mode", "fields"), ("twinfeed.dedup.fields.include", "/a"));
     let exclude = |pointers| ("twinfeed.dedup.fields.exclude", pointers);
-    assert!(refused(&[("twinfeed.dedup.mode", "none")]).contains("twinfeed.redundancy=single"));
+    assert!(refused(&[("twinfeed.dedup.mode", "none"), exclude("/a")]).contains("no effect"));
     assert!(refused(&[("twinfeed.dedup.mode", "hash")]).contains("one of: content, fields, distinct, sequence"));
     assert!(
         refused(&[include]).starts_with("twinfeed.dedup.fields.include: ") && refused(&[include]).contains("no effect")

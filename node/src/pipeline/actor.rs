@@ -4,7 +4,9 @@
 //! busy relay this node's own subscriptions. Work that the writer has cancelled is dropped with its future, so its
 //! result can no longer arrive.
 
+mod snapshots;
 mod splitting;
+mod traffic;
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +25,6 @@ use tokio::{
 };
 use tokio_stream::StreamMap;
 use tokio_util::sync::CancellationToken;
-use twinfeed_dedup::ToStandby;
 use twinfeed_writer::{
     AssignedRole, CommittedBatch, InitPlan, Input, KafkaNotice, LookupPlan, Now, Output, TickSnapshot, TopicLookups,
     Writer,
@@ -38,30 +39,23 @@ use super::{
     pending::{Alarm, Pending, poll},
     producer_init,
     relay_end::{RelayEnd, RelayEvent, receive, send_pending},
-    scheduler::{Traffic, TrafficScheduler},
+    scheduler::TrafficScheduler,
     spills::WriterSpills,
     tails::{self, SharedTailReader},
     warm_up::WarmUp,
 };
 use crate::{
     clock::wall_ns,
-    faults::{self, Bug, Point},
+    faults::{self, Point},
     feed,
     kafka::{self, FencedProducer},
-    model::{
-        frame::{FeedEvent, Frame},
-        ids::StreamId,
-        relay::{OwnerMessage, StandbyMessage},
-    },
-    relay_session::{SessionOffer, StreamMessage},
+    model::{frame::Frame, ids::StreamId},
+    relay_session::SessionOffer,
     telemetry::traces::Span,
 };
 
 /// Interval of the tick that updates reports, flushes quiet streams and checks limits.
 const TICK_INTERVAL: Duration = Duration::from_millis(50);
-/// Maximum number of events handled before control is polled again. That poll costs more than a small event; a large
-/// event takes about 0.1 ms.
-const EVENTS_PER_TURN_MAX: usize = 8;
 /// Idle time after which the tail reader is closed.
 const TAIL_READER_IDLE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent topic lookups, each with its own reader. One may block on another producer's
@@ -83,6 +77,7 @@ pub(super) struct WriterActor {
     lines: FeedConnections,
     junction: TrafficScheduler,
     spilled: WriterSpills,
+    snapshots: snapshots::SnapshotFetches,
     commands: mpsc::Receiver<WriterCommand>,
     offers: mpsc::Receiver<SessionOffer>,
     cancel: CancellationToken,
@@ -124,6 +119,7 @@ impl WriterActor {
             lines: FeedConnections::new(options.spawner.clone()),
             junction: TrafficScheduler::default(),
             spilled: WriterSpills::new(options.spills.clone()),
+            snapshots: snapshots::SnapshotFetches::default(),
             options,
             commands,
             offers,
@@ -178,6 +174,7 @@ impl WriterActor {
                 () = self.warm.wait_for_turn() => self.warm.connect(&self.options, self.members.targets()),
                 () = cut.at(cut_at) => self.step(Input::Cut),
                 _ = look.tick() => self.tick(),
+                event = self.snapshots.next() => self.snapshot_event(event),
                 () = speech.at(self.relay_send_at) => {}
                 traffic = self.junction.next(&mut self.lines, &mut self.relay) => self.handle_ready_traffic(traffic),
                 relayed = receive(&mut self.second_standby) => {
@@ -193,6 +190,7 @@ impl WriterActor {
                 send_pending(&mut self.relay, &mut self.writer, now);
             }
         }
+        self.cancel_snapshot_fetch();
         // Close handshakes take as long as the feed servers need; the batch in flight must not wait for them.
         let lines = std::mem::replace(&mut self.lines, FeedConnections::new(self.options.spawner.clone()));
         tokio::join!(lines.stop(), self.drain());
@@ -218,6 +216,7 @@ impl WriterActor {
     // --- commands --------------------------------------------------------------------------------------------------
 
     fn handle_command(&mut self, command: WriterCommand) {
+        self.cancel_snapshot_fetch();
         match command {
             WriterCommand::Assume(role) => {
                 self.members.role = role;
@@ -253,6 +252,7 @@ impl WriterActor {
                 drop(reply.send(new));
             }
             WriterCommand::Reach(kafka) => {
+                self.members.reach(&kafka);
                 self.options.kafka = *kafka;
                 self.is_producer_outdated = true;
                 if self.warm.clients.is_some() {
@@ -264,19 +264,25 @@ impl WriterActor {
 
     fn join(&mut self, stream: StreamSetup) {
         let (id, settings) = (stream.settings.stream, stream.settings.clone());
-        self.lines.connect((id, ConnectionSlot::Primary), &settings.connector, stream.feed.clone());
         self.members.joined(stream);
+        self.connect(id, ConnectionSlot::Primary);
         self.step(Input::Join(Box::new(settings)));
         self.spilled.joined(id).into_iter().for_each(|found| self.step(found));
         self.members.publish_one(id, &self.writer);
         self.update_warm_targets();
     }
 
+    fn connect(&mut self, stream: StreamId, slot: ConnectionSlot) {
+        if let Some(session) = self.members.session((stream, slot), &self.options.kafka) {
+            self.lines.connect((stream, slot), session);
+        }
+    }
+
     fn configure(&mut self, stream: StreamSetup) {
         let Some(stream) = self.members.reconfigured(stream) else { return };
         let (id, settings) = (stream.settings.stream, stream.settings.clone());
-        self.lines.connect((id, ConnectionSlot::Primary), &settings.connector, stream.feed.clone());
         self.members.joined(stream);
+        self.connect(id, ConnectionSlot::Primary);
         self.step(Input::Configure(Box::new(settings)));
         self.members.publish_one(id, &self.writer);
     }
@@ -346,13 +352,12 @@ impl WriterActor {
                     producer.close();
                 }
             }
-            Output::EndRelay => (self.relay, self.second_standby) = (None, None),
-            Output::Reconnect { stream, reason } => self.lines.reconnect(stream, &reason),
-            Output::ConnectStandIn(stream) => {
-                if let Some((connector, feed)) = self.members.feed(stream) {
-                    self.lines.connect((stream, ConnectionSlot::LocalSecondary), connector, feed.other_subscription());
-                }
+            Output::EndRelay => {
+                (self.relay, self.second_standby) = (None, None);
+                self.snapshots.forget_relayed();
             }
+            Output::Reconnect { stream, reason } => self.lines.reconnect(stream, &reason),
+            Output::ConnectStandIn(stream) => self.connect(stream, ConnectionSlot::LocalSecondary),
             Output::Block { stream, is_blocked } => self.lines.block(stream, is_blocked),
             Output::DisconnectStandIn(stream) => self.lines.disconnect_local_secondary(stream),
             Output::StayAway { stream, for_ms } => self.lines.suspend_reconnects(stream, Duration::from_millis(for_ms)),
@@ -418,7 +423,7 @@ impl WriterActor {
         self.opening = Some(Box::pin(producer_init::start(self.options.clone(), plan, asked, warm)));
     }
 
-    // --- results and traffic ---------------------------------------------------------------------------------------
+    // --- results ---------------------------------------------------------------------------------------------------
 
     fn opened(&mut self, result: Result<producer_init::ReadyProducer, producer_init::TakeoverError>) {
         let mut notices = Vec::new();
@@ -459,11 +464,14 @@ impl WriterActor {
                 unwritten: committed.unwritten.into_iter().map(|(id, what)| (StreamId(id), what)).collect(),
             }
         });
+        let written: Vec<StreamId> = result.iter().flat_map(|batch| &batch.next_offsets).map(|(id, _)| *id).collect();
         self.step(Input::Written(result));
+        written.into_iter().for_each(|id| self.members.announce_commits(id, &mut self.writer));
     }
 
     /// Accepts a relay session. One for another epoch or role is dropped, which ends it.
     fn handle_offer(&mut self, offer: SessionOffer) {
+        self.cancel_snapshot_fetch();
         match offer {
             SessionOffer::Standby { session, epoch, is_reserve: true, .. } => {
                 if self.writer.accepts_standby(epoch) {
@@ -486,90 +494,23 @@ impl WriterActor {
         }
     }
 
-    /// Handles `first` and any further traffic that is ready, up to [`EVENTS_PER_TURN_MAX`] events.
-    fn handle_ready_traffic(&mut self, first: Traffic) {
-        self.handle_traffic(first);
-        for _ in 1..EVENTS_PER_TURN_MAX {
-            match self.junction.next(&mut self.lines, &mut self.relay).now_or_never() {
-                // The next loop iteration sends more and then polls again.
-                None | Some(Traffic::Relayed(RelayEvent::Writable)) => return,
-                Some(more) => self.handle_traffic(more),
-            }
-        }
-    }
-
-    fn handle_traffic(&mut self, traffic: Traffic) {
-        if self.options.taps.is_any_open() {
-            self.copy_to_taps(&traffic);
-        }
-        match traffic {
-            Traffic::Fed((stream, ConnectionSlot::LocalSecondary), event) => {
-                self.members.touched(stream);
-                self.step(Input::StandInFed { stream, event });
-            }
-            Traffic::Fed((stream, ConnectionSlot::Primary), event) => {
-                self.members.touched(stream);
-                let stands_by = matches!(self.members.role, AssignedRole::Standby { .. });
-                let retains = stands_by && matches!(event, FeedEvent::Frames { .. });
-                if retains {
-                    faults::point(Point::StandbyBeforeRetain);
-                }
-                self.step(Input::Fed { stream, event });
-                if retains {
-                    faults::point(Point::StandbyBeforeSend);
-                    self.relay_send_at.get_or_insert_with(|| Instant::now() + self.members.relay_linger());
-                }
-            }
-            Traffic::Relayed(RelayEvent::FromStandby(StreamMessage { stream, message })) => {
-                if brings_frames(&message) {
-                    self.members.touched(stream);
-                }
-                self.step(Input::FromStandby { stream, message });
-            }
-            Traffic::Relayed(RelayEvent::FromOwner(StreamMessage { stream, message })) => {
-                if releases(&message) {
-                    faults::point(Point::StandbyBeforeRelease);
-                }
-                if matches!(message, OwnerMessage::Want { .. }) {
-                    self.relay_send_at = None;
-                }
-                self.members.touched(stream);
-                self.step(Input::FromOwner { stream, message });
-            }
-            // Send the held message now, or `Writable` would fire on every iteration until it is sent.
-            Traffic::Relayed(RelayEvent::Writable) => self.relay_send_at = None,
-            Traffic::Relayed(RelayEvent::Ended) => {
-                let stood = matches!(self.relay.take(), Some(RelayEnd::Owner { stood: true, .. }));
-                self.step(Input::RelayEnded);
-                if let AssignedRole::Standby { epoch } = self.members.role
-                    && stood
-                    && faults::bug(Bug::SelfPromotion)
-                {
-                    self.step(Input::Assume(AssignedRole::Owner { epoch }));
-                }
-            }
-        }
-    }
-
-    /// Copies frames to the open taps.
-    fn copy_to_taps(&self, traffic: &Traffic) {
-        if let Traffic::Fed((stream, slot), FeedEvent::Frames { frames, .. }) = traffic
-            && let Some((connector, _)) = self.members.feed(*stream)
-        {
-            self.options.taps.publish(connector, frames, *slot == ConnectionSlot::LocalSecondary);
-        }
-    }
-
     fn tick(&mut self) {
         for stream in self.members.overdue(Instant::now()) {
             self.step(Input::Leave { stream, at_once: true });
         }
         self.tails.take_if(|(_, used)| used.elapsed() >= TAIL_READER_IDLE_MAX);
         let due = self.members.due();
-        let lines = due.iter().filter_map(|id| Some((*id, self.lines.snapshot(*id)?))).collect();
+        let lines = due
+            .iter()
+            .filter_map(|id| Some((*id, self.snapshots.with_withheld(*id, self.lines.snapshot(*id)?))))
+            .collect();
         let kafka_connected = self.warm.check();
         self.step(Input::Look(TickSnapshot { kafka_connected, lines }));
-        due.into_iter().for_each(|id| self.members.publish_one(id, &self.writer));
+        for id in due {
+            self.members.publish_one(id, &self.writer);
+            self.members.announce_commits(id, &mut self.writer);
+        }
+        self.tick_snapshots();
     }
 
     /// Commits a stopping owner's pending messages. Not needed for safety: a standby holds the same frames.
@@ -587,13 +528,4 @@ impl WriterActor {
         }
         self.execute(Output::Close);
     }
-}
-
-fn brings_frames(message: &StandbyMessage) -> bool {
-    use StandbyMessage::{Contents, Digests, Frames};
-    matches!(message, Frames { .. } | Digests { .. } | Contents { .. })
-}
-
-fn releases(message: &OwnerMessage) -> bool {
-    matches!(message, OwnerMessage::Merge { message: ToStandby::Ack(ack), .. } if !ack.resolved.is_empty())
 }

@@ -90,8 +90,7 @@ impl FeedConnections {
     pub(super) fn connect(
         &mut self,
         id: (StreamId, ConnectionSlot),
-        connector: &str,
-        subscription: feed::Subscription,
+        (connector, subscription, context): (&str, feed::Subscription, feed::StreamContext),
     ) {
         self.opened += 1;
         let number = self.opened;
@@ -99,7 +98,7 @@ impl FeedConnections {
         let gauge = inbox.gauge();
         let (session, handle) = feed::Session::new(subscription, feed_in);
         let session = self.spawner.spawn(TaskKind::FeedSession, format!("feed of {connector}"), |_| async move {
-            session.run().await;
+            session.with_context(context).run().await;
             Ok(())
         });
         let (is_blocked, blocked) = watch::channel(self.blocked.contains(&id.0));

@@ -3,17 +3,25 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
+use tokio::sync::{broadcast, watch};
 use twinfeed_writer::{AssignedRole, LookupPlan, Remedy, TopicLookups, Writer, record::OutRecord};
 
-use super::{options::StreamSetup, tails::LookupRequest, topic_change};
+use super::{
+    connections::ConnectionSlot,
+    cursors::{self, StreamTopics},
+    options::StreamSetup,
+    tails::LookupRequest,
+    topic_change,
+};
 use crate::{
     feed,
-    kafka::{Batch, Conversion, SequenceCoverage, Target},
-    model::ids::StreamId,
+    kafka::{self, Batch, Conversion, SequenceCoverage, Target},
+    model::{ids::StreamId, report::WriterReport},
+    records::marks::RecordMarks,
 };
 
 /// An idle stream is checked only once in this many ticks, as its report changes slowly. The same applies to every
@@ -25,6 +33,8 @@ const STREAMS_CHECKED_EVERY_TICK_MAX: usize = 8;
 /// are written. Each send costs one message per stream, so the delay grows with the number of streams.
 const RELAY_LINGER_MS: (u64, u64) = (10, 100);
 const RELAY_LINGER_MS_PER_STREAM: u64 = 2;
+/// The number of commits that a connection may fall behind before their messages get no answer.
+const UNANSWERED_COMMITS_MAX: usize = 1_024;
 
 pub(super) struct StreamTable {
     pub(super) role: AssignedRole,
@@ -42,10 +52,23 @@ struct StreamEntry {
     /// The target before the last topic change.
     former_target: Option<Arc<Target>>,
     accounts: SequenceCoverage,
+    marks: Option<Arc<RecordMarks>>,
+    /// Shared with the stream's sessions, which outlive a change of its options.
+    shared: SessionChannels,
     /// Set while the stream is leaving: the deadline for committing its pending messages.
     leaves_by: Option<Instant>,
     /// Traffic has arrived since the last tick.
     is_touched: bool,
+}
+
+struct SessionChannels {
+    topics: watch::Sender<StreamTopics>,
+    /// Set once a session reads cursors.
+    kafka: OnceLock<watch::Sender<kafka::Options>>,
+    /// Set if the server announces disconnects.
+    report: Option<watch::Sender<Arc<WriterReport>>>,
+    /// Set if each message goes to one connection only.
+    commits: Option<broadcast::Sender<Vec<u64>>>,
 }
 
 impl StreamTable {
@@ -67,15 +90,36 @@ impl StreamTable {
 
     pub(super) fn joined(&mut self, options: StreamSetup) {
         let (id, target) = (options.settings.stream, Arc::new(options.target.clone()));
-        let (accounts, former_target) = match self.streams.remove(&id) {
+        let rules = &options.feed.spec.rules;
+        let topics = StreamTopics { stream: id, target: Arc::clone(&target), calendar: options.calendar.clone() };
+        let (accounts, former_target, mut shared) = match self.streams.remove(&id) {
             Some(before) if before.target.topic != target.topic => {
                 self.retargeted.insert(id);
-                (before.accounts, Some(before.target))
+                (before.accounts, Some(before.target), before.shared)
             }
-            Some(before) => (before.accounts, before.former_target),
-            None => Default::default(),
+            Some(before) => (before.accounts, before.former_target, before.shared),
+            None => {
+                let commits = rules.messages.is_distributed.then(|| broadcast::Sender::new(UNANSWERED_COMMITS_MAX));
+                (
+                    SequenceCoverage::default(),
+                    None,
+                    SessionChannels {
+                        topics: watch::Sender::new(topics.clone()),
+                        kafka: OnceLock::new(),
+                        report: None,
+                        commits,
+                    },
+                )
+            }
         };
-        let member = StreamEntry { target, former_target, accounts, options, leaves_by: None, is_touched: true };
+        shared.topics.send_replace(topics);
+        shared.report = rules
+            .renewal
+            .as_ref()
+            .map(|_| shared.report.unwrap_or_else(|| watch::Sender::new(options.report.borrow().clone())));
+        let marks = RecordMarks::of(rules).map(Arc::new);
+        let member =
+            StreamEntry { target, former_target, accounts, marks, shared, options, leaves_by: None, is_touched: true };
         self.streams.insert(id, Box::new(member));
     }
 
@@ -129,6 +173,54 @@ impl StreamTable {
         Some((&options.settings.connector, &options.feed))
     }
 
+    pub(super) fn setup(&self, id: StreamId) -> Option<&StreamSetup> {
+        self.streams.get(&id).map(|member| &member.options)
+    }
+
+    /// Returns the connector's name, and what one of the stream's connections is opened with.
+    pub(super) fn session(
+        &self,
+        (id, slot): (StreamId, ConnectionSlot),
+        kafka: &kafka::Options,
+    ) -> Option<(&str, feed::Subscription, feed::StreamContext)> {
+        let StreamEntry { options, shared, .. } = self.streams.get(&id)?.as_ref();
+        let is_primary = slot == ConnectionSlot::Primary;
+        let cursors = options.feed.spec.rules.cursor.as_ref().map(|cursor| {
+            let kafka = shared.kafka.get_or_init(|| watch::Sender::new(kafka.clone()));
+            cursors::reader(kafka.subscribe(), shared.topics.subscribe(), cursor.rewind > 1)
+        });
+        let context = feed::StreamContext {
+            report: shared.report.as_ref().filter(|_| is_primary).map(watch::Sender::subscribe),
+            cursors,
+            commits: shared.commits.clone(),
+        };
+        let subscription = if is_primary { options.feed.clone() } else { options.feed.other_subscription() };
+        Some((&options.settings.connector, subscription, context))
+    }
+
+    /// Gives the sessions new options for reading cursors.
+    pub(super) fn reach(&self, kafka: &kafka::Options) {
+        for shared in self.streams.values().filter_map(|member| member.shared.kafka.get()) {
+            shared.send_replace(kafka.clone());
+        }
+    }
+
+    /// Tells the sessions of a stream which of their messages have been committed.
+    pub(super) fn announce_commits(&self, id: StreamId, writer: &mut Writer) {
+        if let Some(commits) = self.streams.get(&id).and_then(|member| member.shared.commits.as_ref()) {
+            // Without an open connection there is nothing to answer.
+            let _ = Some(writer.take_committed(id)).filter(|times| !times.is_empty()).map(|times| commits.send(times));
+        }
+    }
+
+    /// Returns the streams that fetch fresh snapshots, with their intervals.
+    pub(super) fn with_fresh_snapshots(&self) -> impl Iterator<Item = (StreamId, Duration, &feed::Subscription)> {
+        self.streams.iter().filter(|(_, member)| member.leaves_by.is_none()).filter_map(|(id, member)| {
+            let interval_ms = member.options.feed.spec.rules.snapshot.as_ref()?.interval_ms;
+            (interval_ms > 0).then(|| (*id, Duration::from_millis(interval_ms), &member.options.feed))
+        })
+    }
+
     pub(super) fn stops_at_oversize(&self, id: StreamId) -> bool {
         self.streams.get(&id).is_some_and(|member| member.options.policy.stops_at_oversize)
     }
@@ -155,6 +247,7 @@ impl StreamTable {
             Some(LookupRequest {
                 is_first_start: options.first_epoch == Some(plan.unwritten_from),
                 has_keys,
+                has_cursor: options.feed.spec.rules.cursor.is_some(),
                 has_default_partition: !has_keys && options.policy.partition.is_none(),
                 partitions: None,
                 plan,
@@ -192,11 +285,13 @@ impl StreamTable {
 
     pub(super) fn batches(&self, records: Vec<Arc<Vec<OutRecord>>>) -> Vec<Batch> {
         let batch = |records: Arc<Vec<OutRecord>>| {
-            let StreamEntry { target, accounts, options, .. } =
+            let StreamEntry { target, accounts, options, marks, .. } =
                 self.streams.get(&StreamId(records.first()?.stream))?.as_ref();
             let recipe = options.recipe.clone();
             let partition = options.policy.other_partitions();
-            let conversion = recipe.map(|recipe| Conversion::new(recipe, accounts.clone()).with_partition(partition));
+            let conversion = recipe.map(|recipe| {
+                Conversion::new(recipe, accounts.clone()).with_partition(partition).with_marks(marks.clone())
+            });
             Some(Batch { target: Arc::clone(target), records, conversion })
         };
         records.into_iter().filter_map(batch).collect()
@@ -237,6 +332,7 @@ impl StreamTable {
             let changed = **out != *report;
             if changed {
                 *out = Arc::new(report.clone());
+                member.shared.report.iter().for_each(|shared| drop(shared.send_replace(Arc::clone(out))));
             }
             changed
         });

@@ -9,6 +9,7 @@
 
 mod actor;
 mod connections;
+mod cursors;
 mod dated_topics;
 mod failure;
 mod handle;
@@ -19,6 +20,7 @@ mod producer_init;
 mod receive_pause;
 mod relay_end;
 mod scheduler;
+mod snapshot_places;
 mod spills;
 mod tails;
 mod topic_change;

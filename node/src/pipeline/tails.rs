@@ -34,6 +34,8 @@ pub(super) struct LookupRequest {
     /// The stream has not run before, so a long search for its records in a shared topic would find none.
     pub(super) is_first_start: bool,
     pub(super) has_keys: bool,
+    /// The feed replays from the stream's last records.
+    pub(super) has_cursor: bool,
     /// All records go to partition 0 because the connector does not say otherwise.
     pub(super) has_default_partition: bool,
     /// The partition count of a topic that the stream has not written to, filled in by [`create`].
@@ -168,7 +170,7 @@ impl SharedTailReader {
         }
         for (position, tail) in tails {
             match tail {
-                Ok(kafka::TimedTail { tail, received_ms }) => {
+                Ok(kafka::TimedTail { tail, received_ms, .. }) => {
                     if let Ok(read) = &mut found[position] {
                         read.set_tail(tail);
                         read.pause = last_pause(received_ms);
@@ -290,7 +292,8 @@ impl TailProgress {
     fn new(asked: &LookupRequest, ends: Offsets) -> Self {
         let mut read = ends.clone();
         read.retain(|number, _| asked.reads(*number));
-        let unknown = TailRange::of(&asked.plan.tail_from, &read);
+        let resumes = asked.has_cursor && !asked.plan.redundant && !asked.is_first_start;
+        let unknown = if resumes { TailRange::Last } else { TailRange::of(&asked.plan.tail_from, &read) };
         Self {
             offsets: ends,
             unknown,

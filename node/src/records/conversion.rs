@@ -17,7 +17,7 @@ use twinfeed_writer::{
     record::{Converted, OutRecord},
 };
 
-use super::{event_time, partitioner::partition_of, target::Target};
+use super::{event_time, marks::RecordMarks, partitioner::partition_of, target::Target};
 use crate::model::{
     message_match::Pointer,
     spec::{PartitionChoice, TopicSpec, TopicsByValue},
@@ -61,6 +61,7 @@ pub struct Conversion {
     recipe: Arc<ConversionConfig>,
     accounts: SequenceCoverage,
     partition: Option<PartitionChoice>,
+    marks: Option<Arc<RecordMarks>>,
 }
 
 /// The last sequence number that a stream's records account for. It outlives recipes and producers, because messages
@@ -169,7 +170,11 @@ type RecordsByPartition = BTreeMap<i32, (Target, Vec<OutRecord>)>;
 
 impl Conversion {
     pub fn new(recipe: Arc<ConversionConfig>, accounts: SequenceCoverage) -> Self {
-        Self { recipe, accounts, partition: None }
+        Self { recipe, accounts, partition: None, marks: None }
+    }
+
+    pub(crate) fn with_marks(self, marks: Option<Arc<RecordMarks>>) -> Self {
+        Self { marks, ..self }
     }
 
     /// Sets where records without a key go, instead of the stream's partition.
@@ -204,7 +209,7 @@ impl Conversion {
                 (None, outcome) => outcome.map_err(|failure| recipe.fault(failure)),
             };
             let choice = self.partition.filter(|_| outcome.is_ok() && !record.is_notice);
-            let (topic, payload, converted) = match outcome {
+            let (topic, payload, mut converted) = match outcome {
                 Ok(Some(made)) => made,
                 Ok(None) => {
                     unwritten.filtered += 1;
@@ -218,6 +223,9 @@ impl Conversion {
                 }
                 Err(fault) => return Err(unconvertible(record, &fault).into()),
             };
+            converted.headers.extend(
+                self.marks.iter().filter(|_| !record.is_notice).flat_map(|marks| marks.headers(&record.payload)),
+            );
             let partition = if *topic == *own.topic && converted.key.is_none() && choice.is_none() {
                 own.partition
             } else {

@@ -3,6 +3,7 @@
 
 mod conversion;
 mod event_time;
+pub(crate) mod marks;
 mod partitioner;
 mod target;
 

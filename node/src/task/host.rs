@@ -5,7 +5,7 @@ use std::{net::SocketAddr, time::Duration};
 use async_trait::async_trait;
 use twinfeed_connectors::{Host, TaskError};
 
-use crate::feed::{Policy, SecretSources};
+use crate::net::{Policy, SecretSources};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 

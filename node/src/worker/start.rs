@@ -21,6 +21,7 @@ use crate::{
     },
     pipeline::{self, Confirm, ConfirmError, EventSink, StreamOptions, StreamSetup},
     raft::RaftHandle,
+    records::marks::RecordMarks,
     relay,
     spill::SpillStore,
     supervise::Spawner,
@@ -154,6 +155,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
             merge: faults::seeded(twinfeed_dedup::MergeOptions {
                 span_ms: spec.dedup_span_ms,
                 distinct: spec.distinct,
+                delivery: feed.rules.delivery(),
                 ..Default::default()
             }),
             order: twinfeed_writer::OrderSettings {
@@ -232,8 +234,10 @@ fn check_relay(settings: &Settings, spec: &ConnectorSpec) -> Result<(), StartErr
 
 fn recipe(spec: &ConnectorSpec, policy: RecordPolicy) -> Option<Arc<kafka::ConversionConfig>> {
     let records = &spec.records;
-    // Unchanged messages need one too if they go to another partition, or may be too large and become dead letters.
-    let is_placed = policy.other_partitions().is_some() || records.dead_letters.is_some();
+    // Unchanged messages need one too if they go to another partition, may become dead letters, or get headers.
+    let is_placed = policy.other_partitions().is_some()
+        || records.dead_letters.is_some()
+        || RecordMarks::of(&spec.feed.rules).is_some();
     Some(Arc::new(kafka::ConversionConfig {
         chain: if is_placed { Chain::compile(&records.conversion).ok() } else { records.chain() }?,
         connector: spec.name.as_str().into(),

@@ -35,7 +35,13 @@ pub(crate) async fn listen(name: &str) -> Secured {
 
 /// Starts such a server that accepts the clients that `verifier` accepts.
 async fn listen_to(name: &str, verifier: Arc<dyn ClientCertVerifier>) -> Secured {
-    let signed = rcgen::generate_simple_self_signed([name.to_owned()]).expect("a certificate");
+    listen_with(rcgen::CertificateParams::new([name.to_owned()]).expect("a name"), verifier).await
+}
+
+async fn listen_with(certificate: rcgen::CertificateParams, verifier: Arc<dyn ClientCertVerifier>) -> Secured {
+    let signing_key = rcgen::KeyPair::generate().expect("a key");
+    let signed =
+        rcgen::CertifiedKey { cert: certificate.self_signed(&signing_key).expect("a certificate"), signing_key };
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(signed.signing_key.serialize_der()));
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
@@ -161,4 +167,25 @@ async fn a_reconnect_resumes_its_session() {
         feed.closed().await;
     }
     feed.stop().await;
+}
+
+#[tokio::test]
+async fn a_self_signed_certificate_that_is_marked_as_a_ca_is_trusted_only_if_it_is_in_the_file_and_valid() {
+    let server = async |name: &str, expires_in: i32| {
+        let mut certificate = rcgen::CertificateParams::new([name.to_owned()]).expect("a name");
+        certificate.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        certificate.not_after = rcgen::date_time_ymd(expires_in, 1, 1);
+        listen_with(certificate, WebPkiClientVerifier::no_client_auth()).await
+    };
+    let (good, misnamed, expired) =
+        (server("127.0.0.1", 2999).await, server("other", 2999).await, server("127.0.0.1", 2001).await);
+    assert!(matches!(good.attempt(&[("twinfeed.tls.ca.file", &good.ca_file)]).await, FeedEvent::Opened { .. }));
+    for (server, trusted, why) in [
+        (&good, &misnamed, "unknown CA"),
+        (&misnamed, &misnamed, "not valid for name"),
+        (&expired, &expired, "expired"),
+    ] {
+        let event = server.attempt(&[("twinfeed.tls.ca.file", &trusted.ca_file)]).await;
+        assert!(matches!(&event, FeedEvent::ConnectFailed { reason, .. } if reason.contains(why)), "{why}: {event:?}");
+    }
 }

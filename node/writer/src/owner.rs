@@ -1,5 +1,6 @@
 //! A stream's state at its owner: the merge, batches, and messages for the standby.
 
+mod answers;
 mod backfill;
 mod batch;
 pub(crate) mod holdback;
@@ -9,7 +10,7 @@ pub(crate) mod recent_commits;
 
 use std::sync::Arc;
 
-use twinfeed_dedup::{FrameCounts, Merge, MessageIdentity, Notice, Observed, Side, SubscriptionId};
+use twinfeed_dedup::{Delivery, FrameCounts, Merge, MessageIdentity, Notice, Observed, Side, SubscriptionId};
 
 use crate::{
     Epoch, NodeId, StreamId,
@@ -49,6 +50,9 @@ pub(crate) struct StreamOwner {
     /// Maximum payload size that Kafka accepts.
     pub(crate) payload_bytes_max: usize,
     pub(crate) coverage: Coverage,
+    /// The gap before this owner began, which counts unless its first subscription replays the end of the topic.
+    pub(crate) unproven: Option<Gap>,
+    answerable: Option<Box<answers::Answerable>>,
     /// The merge's counters as they were last reported.
     counted: FrameCounts,
     pub(crate) differences: DifferenceSampler,
@@ -147,6 +151,8 @@ impl StreamOwner {
             sent_through: 0,
             payload_bytes_max,
             coverage: Coverage::default(),
+            unproven: None,
+            answerable: (settings.merge.delivery == Delivery::Distributed).then(Box::default),
             counted: FrameCounts::default(),
             differences: DifferenceSampler::default(),
             standby: None,
@@ -208,12 +214,22 @@ impl StreamOwner {
     }
 
     fn frame(&mut self, side: Side, frame: twinfeed_dedup::Frame<Payload>, now_ms: u64) {
-        let subscription = frame.subscription;
+        let (subscription, received_at_ns) = (frame.subscription, frame.payload.received_at_ns);
         self.differences.sample(side, &frame, now_ms);
         self.coverage.received(side, &frame);
-        if matches!(self.merge.frame(frame, now_ms), Observed::Fresh | Observed::Duplicate) {
+        let observed = self.merge.frame(frame, now_ms);
+        if matches!(observed, Observed::Fresh | Observed::Duplicate) {
             self.coverage.written(subscription, 0);
         }
+        if let Some(answerable) = self.answerable.as_mut().filter(|_| observed == Observed::Duplicate) {
+            answerable.duplicate(received_at_ns);
+        }
+    }
+
+    /// See [`crate::Writer::take_committed`].
+    pub(crate) fn take_committed(&mut self) -> Vec<u64> {
+        let is_idle = self.in_flight.is_empty() && !self.merge.has_ready();
+        self.answerable.as_mut().map(|answerable| answerable.take(is_idle)).unwrap_or_default()
     }
 
     /// Returns the merge's counters at the last call, and now.
@@ -226,6 +242,11 @@ impl StreamOwner {
     pub(crate) fn take_notices(&mut self, now: Now) -> (Vec<Notice>, Option<Gap>) {
         let (mut notices, mut duplicates_max) = (self.merge.take_notices(), 0);
         notices.retain(|notice| match *notice {
+            Notice::AlignedByFiat { subscription, first_after_ms, .. } if self.unproven.is_some() => {
+                let (gap, to_ms) = (self.unproven.take().unwrap_or_default(), now.wall_ms_at(first_after_ms));
+                self.coverage.open(Gap { to_ms: to_ms.max(gap.to_ms), subscription: Some(subscription), ..gap }, None);
+                false
+            }
             Notice::MayDuplicate { frames, .. } => {
                 duplicates_max = frames;
                 false
@@ -237,6 +258,7 @@ impl StreamOwner {
                 false
             }
             Notice::Aligned { subscription, .. } | Notice::AlignedByFiat { subscription, .. } => {
+                self.unproven = None;
                 self.coverage.written(subscription, now.wall_ms());
                 true
             }

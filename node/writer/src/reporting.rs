@@ -14,7 +14,7 @@ pub(crate) mod texts;
 
 use std::collections::BTreeMap;
 
-use twinfeed_dedup::{MergeStatus, Notice, Retention};
+use twinfeed_dedup::{Delivery, MergeStatus, Notice, Retention};
 
 use self::{kafka::KafkaCondition, spill::SpillEventState};
 use crate::{
@@ -50,6 +50,7 @@ const IDLE_AFTER_MS: u64 = 2_000;
 pub(crate) struct StreamReporter {
     connector: String,
     node: String,
+    is_distributed: bool,
     report: WriterReport,
     events: Vec<Event>,
     latency: Latency,
@@ -112,6 +113,7 @@ impl StreamReporter {
         Self {
             connector: settings.connector.clone(),
             node: settings.node.clone(),
+            is_distributed: settings.merge.delivery == Delivery::Distributed,
             report: WriterReport {
                 revision: settings.revision,
                 tally: tally.clone().into(),
@@ -225,7 +227,9 @@ impl StreamReporter {
     pub(crate) fn takeover_started(&mut self, epoch: Epoch, redundant: bool, reason: FailoverReason, now: Now) {
         self.takeover = Some((reason, now.us));
         self.report.epoch = epoch;
-        let message = if redundant {
+        let message = if redundant && self.is_distributed {
+            "taking over; what the former owner had not committed is lost unless the server sends it again".to_owned()
+        } else if redundant {
             "taking over; every message that the former owner had is on this node or in the topic".to_owned()
         } else {
             "taking over before the subscriptions were aligned: messages around this time may be lost or duplicated"
@@ -472,7 +476,9 @@ impl StreamReporter {
         let redundant = status.redundant && self.report.standby.is_some();
         let covered = redundant && !status.at_risk;
         if covered != self.report.covered {
-            let (kind, text) = if covered {
+            let (kind, text) = if covered && self.is_distributed {
+                ("redundant", "both subscriptions are written: if either fails, the other goes on".to_owned())
+            } else if covered {
                 (
                     "redundant",
                     "both subscriptions are aligned and committed: if either fails, no message that both deliver is lost"

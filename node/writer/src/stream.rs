@@ -4,9 +4,10 @@
 //! This file handles feed and relay input and the tick. `roles` changes phases, `takeover` turns an initialised
 //! producer into a live owner, `local_secondary` runs the local secondary, `backfill` writes backfill and notices, `limit`
 //! enforces the buffer limit, `spilling` keeps a backlog on disk, and `reconciliation` reconciles that backlog with the topic
-//! in a takeover.
+//! in a takeover. `delivery` serves feeds that replay or distribute their messages.
 
 mod backfill;
+mod delivery;
 mod limit;
 mod local_secondary;
 pub(crate) mod payload;
@@ -25,7 +26,7 @@ use self::{
 };
 use crate::{
     NodeId, StreamId,
-    frame::FeedEvent,
+    frame::{FeedEvent, Frame},
     gaps::sequence::SequenceOrder,
     io::{CommittedBatch, ConnectionSnapshot, Now, RelayMessage, Remedy, SkippedMessages, WriterFailure},
     owner::recent_commits::RecentCommits,
@@ -66,6 +67,10 @@ pub(crate) struct WriterStream {
     read_since_ms: Option<u64>,
     /// The stream is removed from its writer as soon as it has nothing pending.
     is_leaving: bool,
+    /// The open connection is ignored, and must be replaced by one that resumes from the end of the topic.
+    must_resume: bool,
+    /// A standby's part of [`crate::Writer::take_committed`].
+    committed_ns: Vec<u64>,
 }
 
 /// The actions that a stream's tick requests from the writer.
@@ -100,6 +105,8 @@ impl WriterStream {
             numbers: None,
             read_since_ms: None,
             is_leaving: false,
+            must_resume: false,
+            committed_ns: Vec::new(),
         }
     }
 
@@ -321,19 +328,21 @@ impl WriterStream {
                 self.account.connect_failed(ConnectFailure { kind, reason: &reason, attempt, retry_in_ms }, now);
             }
             FeedEvent::GaveUp { reason } => self.account.gave_up(&reason, now),
-            FeedEvent::Frames { subscription, frames } => {
-                let bytes = frames.iter().map(|frame| frame.payload.len()).sum();
-                self.account.received(frames.len(), bytes, now);
-                let (numbering, identity) = (&mut self.numbering, &self.settings.identity);
-                let frames = frames.into_iter().filter_map(|frame| numbering.number(subscription, frame, identity));
-                if let StreamPhase::Owner(owner) = &mut self.phase {
-                    owner.frames(frames, now.ms());
-                } else if let Some(retention) = self.phase.retention() {
-                    for frame in frames {
-                        self.numbers.iter_mut().for_each(|numbers| numbers.observe(&frame.payload, now.ms()));
-                        retention.frame(frame);
-                    }
-                }
+            FeedEvent::Frames { subscription, frames } => self.take_frames(subscription, frames, now),
+        }
+    }
+
+    fn take_frames(&mut self, subscription: u64, frames: Vec<Frame>, now: Now) {
+        let bytes = frames.iter().map(|frame| frame.payload.len()).sum();
+        self.account.received(frames.len(), bytes, now);
+        let (numbering, identity) = (&mut self.numbering, &self.settings.identity);
+        let frames = frames.into_iter().filter_map(|frame| numbering.number(subscription, frame, identity));
+        if let StreamPhase::Owner(owner) = &mut self.phase {
+            owner.frames(frames, now.ms());
+        } else if let Some(retention) = self.phase.retention() {
+            for frame in frames {
+                self.numbers.iter_mut().for_each(|numbers| numbers.observe(&frame.payload, now.ms()));
+                retention.frame(frame);
             }
         }
     }
@@ -347,6 +356,7 @@ impl WriterStream {
     }
 
     fn disconnected(&mut self, now: Now) {
+        self.must_resume = false;
         self.numbering.closed();
         match &mut self.phase {
             StreamPhase::Standby(standby) => standby.disconnected(),
@@ -396,6 +406,7 @@ impl WriterStream {
 
     /// Handles a message from the owner. Returns false if the session must end; the next one resends what is missing.
     pub(crate) fn handle_owner_message(&mut self, message: OwnerMessage, entropy: &mut SplitMix64, now: Now) -> bool {
+        self.note_acknowledged(&message);
         let StreamPhase::Standby(standby) = &mut self.phase else { return true };
         match standby.handle_owner_message(message, now.ms()) {
             Ok(OwnerMessageEffect::Nothing) => {}
@@ -536,6 +547,9 @@ impl WriterStream {
 
     /// Returns a reason to reconnect this node's subscription: it has been behind the other for too long, or is too old.
     fn reconnect_reason(&mut self, now: Now) -> Option<String> {
+        if self.must_resume {
+            return Some("the new owner resumes from the last committed record".to_owned());
+        }
         let report = self.account.report();
         let (keeps_up, for_ms) = match &self.phase {
             StreamPhase::Owner(_) => (report.covered || report.local_secondary_covers(), report.lines.own_behind_ms),

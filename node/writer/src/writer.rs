@@ -31,6 +31,7 @@ use self::{excluded::ExcludedStreams, round_robin::RoundRobin};
 use crate::{
     Epoch, NodeId, StreamId,
     frame::FeedEvent,
+    frame::Frame,
     io::{Input, KafkaNotice, Now, Output, RelayMessage, TickSnapshot},
     report::WriterReport,
     settings::StreamSettings,
@@ -267,6 +268,21 @@ impl Writer {
     /// Returns the frame counters of a stream's merge, on an owner.
     pub fn frame_counts(&self, stream: StreamId) -> Option<FrameCounts> {
         self.streams.get(&stream)?.frame_counts()
+    }
+
+    /// Takes the receive times, in nanoseconds, of the messages that have been committed since the last call. Only a
+    /// stream with [`twinfeed_dedup::Delivery::Distributed`] keeps them, and its caller must take them.
+    pub fn take_committed(&mut self, stream: StreamId) -> Vec<u64> {
+        self.streams.get_mut(&stream).map(|stream| stream.take_committed()).unwrap_or_default()
+    }
+
+    /// Merges the first frames of an event of this node's subscription, and then writes `frame`, which comes from another
+    /// connection, directly after them. Returns false if it cannot be written there. The rest of the event must follow as
+    /// [`Input::Fed`].
+    pub fn insert(&mut self, stream: StreamId, before: (u64, Vec<Frame>), frame: Frame, now: Now) -> bool {
+        let mut is_written = false;
+        self.with(stream, now, |stream, _| is_written = stream.insert(before, frame, now));
+        is_written
     }
 
     // --- streams ---------------------------------------------------------------------------------------------------

@@ -37,47 +37,47 @@ Examples:
   wsctl connector create --from-file connector.json --dry-run";
 
 /// Arguments of `connector create`.
-#[derive(Debug, Args)]
+#[derive(Debug, Args, Default)]
 pub(crate) struct Arguments {
     /// Connector name; optional if the file has one
     #[arg(required_unless_present = "from_file")]
-    name: Option<String>,
+    pub(super) name: Option<String>,
     /// WebSocket URL of the feed, ws:// or wss://
     #[arg(long, required_unless_present = "from_file")]
-    url: Option<String>,
+    pub(super) url: Option<String>,
     /// URL for the secondary subscription, if the feed offers a second one
     #[arg(long, value_name = "URL", conflicts_with = "single")]
-    secondary_url: Option<String>,
+    pub(super) secondary_url: Option<String>,
     /// Kafka topic
     #[arg(long, required_unless_present = "from_file")]
-    topic: Option<String>,
+    pub(super) topic: Option<String>,
     /// Message to send after each connect, as text or @FILE; repeatable, sent in order
     #[arg(long, value_name = "JSON|@FILE")]
-    subscribe: Vec<String>,
+    pub(super) subscribe: Vec<String>,
     /// HTTP header for the WebSocket upgrade request; repeatable
     #[arg(long, value_name = "NAME:VALUE")]
-    header: Vec<String>,
+    pub(super) header: Vec<String>,
     /// File containing the bearer token (a file, because other users can see command lines)
     #[arg(long, value_name = "FILE")]
-    auth_token_file: Option<PathBuf>,
+    pub(super) auth_token_file: Option<PathBuf>,
     /// Any other configuration key; repeatable
     #[arg(long, visible_alias = "set", value_name = "KEY=VALUE", value_parser = key_value)]
-    config: Vec<(String, String)>,
+    pub(super) config: Vec<(String, String)>,
     /// Use one subscription instead of two; if its node crashes, messages are lost until the takeover
     #[arg(long)]
-    single: bool,
+    pub(super) single: bool,
     /// File with one connector, in any format that `apply -f` accepts; - for stdin
     #[arg(long, value_name = "FILE")]
-    from_file: Option<PathBuf>,
+    pub(super) from_file: Option<PathBuf>,
     /// Create the connector stopped; start it with `wsctl connector resume`
     #[arg(long)]
-    stopped: bool,
+    pub(super) stopped: bool,
     /// Validate the request without changing anything
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Wait until records reach Kafka
     #[arg(long, conflicts_with_all = ["dry_run", "stopped"])]
-    wait: bool,
+    pub(super) wait: bool,
 }
 
 pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Result<(), Error> {
@@ -142,7 +142,7 @@ async fn warn_if_unreachable(invocation: &mut Invocation, name: &str) {
 }
 
 /// Merges the file and the flags. Flags take precedence.
-fn read(arguments: Arguments, output: Output) -> Result<(String, Definition), Error> {
+pub(super) fn read(arguments: Arguments, output: Output) -> Result<(String, Definition), Error> {
     let Definition { name: file_name, mut config, initial_state } = match &arguments.from_file {
         Some(path) => read_one(path, output)?,
         None => {

@@ -12,6 +12,7 @@ mod history;
 mod lifecycle;
 pub(crate) mod ls;
 mod offsets;
+mod probe;
 mod selection;
 mod set;
 mod tap;
@@ -53,6 +54,9 @@ pub(crate) enum Command {
     /// Create a connector from flags or from a Kafka Connect JSON file
     #[command(after_help = create::EXAMPLES)]
     Create(Box<create::Arguments>),
+    /// Read a feed on two connections and print the keys that make it redundant (exit 0 found, 1 not found)
+    #[command(after_help = probe::EXAMPLES)]
+    Probe(Box<probe::Arguments>),
     /// List all connectors
     #[command(visible_aliases = ["list", "ps"], after_help = "Examples:\n  wsctl connector ls\n  wsctl connector ls -o name")]
     Ls,
@@ -124,6 +128,7 @@ pub(crate) struct Named {
 pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result<u8, Error> {
     match command {
         Command::Compare(Named { name }) => return compare::run(invocation, &name).await,
+        Command::Probe(arguments) => return probe::run(invocation, *arguments).await,
         Command::Create(arguments) => create::run(invocation, *arguments).await,
         Command::Ls => ls::run(invocation).await,
         Command::Get(Named { name }) => get::run(invocation, &name).await,

@@ -6,6 +6,7 @@ mod comparison;
 mod connectors;
 mod convert;
 mod deadline;
+mod feeds;
 mod layer;
 mod paging;
 mod status;
@@ -24,6 +25,7 @@ use twinfeed_proto::{
         access_service_server::{AccessServiceServer, SERVICE_NAME as ACCESS_SERVICE},
         cluster_service_server::{ClusterServiceServer, SERVICE_NAME as CLUSTER_SERVICE},
         connector_service_server::{ConnectorServiceServer, SERVICE_NAME as CONNECTOR_SERVICE},
+        feed_service_server::{FeedServiceServer, SERVICE_NAME as FEED_SERVICE},
     },
 };
 use twinfeed_wire::Listener;
@@ -66,6 +68,7 @@ impl Admin {
         let routes = Routes::new(connectors)
             .add_service(cluster)
             .add_service(access)
+            .add_service(FeedServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
             .add_service(health_service)
             .add_service(reflection().build_v1()?)
             .add_service(reflection().build_v1alpha()?);
@@ -100,6 +103,7 @@ impl Admin {
             health.set_service_status(CONNECTOR_SERVICE, serving).await;
             health.set_service_status(CLUSTER_SERVICE, serving).await;
             health.set_service_status(ACCESS_SERVICE, serving).await;
+            health.set_service_status(FEED_SERVICE, serving).await;
             if raft.changed().await.is_err() {
                 // Raft has stopped and reports that itself; this task must not be the one to end the node.
                 std::future::pending::<()>().await;
@@ -127,5 +131,6 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         .with_service_name(CONNECTOR_SERVICE)
         .with_service_name(CLUSTER_SERVICE)
         .with_service_name(ACCESS_SERVICE)
+        .with_service_name(FEED_SERVICE)
         .with_service_name("grpc.health.v1.Health")
 }

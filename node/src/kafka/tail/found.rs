@@ -41,13 +41,16 @@ pub struct Tail {
 pub(crate) struct TimedTail {
     pub(crate) tail: Tail,
     pub(crate) received_ms: Vec<u64>,
+    /// The epoch, sequence and cursor of those that have one.
+    pub(crate) cursors: Vec<((u64, u64), String)>,
 }
 
 impl TimedTail {
     /// Appends a later tail to this one.
     pub(super) fn and(mut self, later: Self) -> Self {
         self.received_ms.extend(later.received_ms);
-        Self { tail: self.tail.and(later.tail), received_ms: self.received_ms }
+        self.cursors.extend(later.cursors);
+        Self { tail: self.tail.and(later.tail), ..self }
     }
 }
 

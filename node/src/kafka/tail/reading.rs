@@ -31,7 +31,7 @@ use crate::{
         record::{HEADER_KEY, NO_STREAM, Stamp, cluster_tag, has_version_1_records},
         replicas,
     },
-    records::Target,
+    records::{Target, marks::CURSOR_HEADER},
 };
 
 /// Pause between checks whether other streams' transactions in a partition have ended; it doubles.
@@ -429,18 +429,19 @@ impl ReadRange {
         if stamp.stream == NO_STREAM {
             let streams: Vec<u64> = self.streams.keys().copied().filter(|id| has_version_1_records(*id)).collect();
             for stream in streams {
-                self.add(&Stamp { stream, ..stamp }, message.offset(), records_max, tails);
+                self.add(&Stamp { stream, ..stamp }, message, records_max, tails);
             }
         } else {
-            self.add(&stamp, message.offset(), records_max, tails);
+            self.add(&stamp, message, records_max, tails);
         }
     }
 
     /// Adds a record to the tail of its stream, if that stream is being read.
-    fn add(&mut self, stamp: &Stamp, offset: i64, records_max: usize, tails: &mut Tails) {
+    fn add(&mut self, stamp: &Stamp, message: &BorrowedMessage<'_>, records_max: usize, tails: &mut Tails) {
+        let offset = message.offset();
         let Some(cursor) = self.streams.get_mut(&stamp.stream) else { return };
         cursor.seen += 1;
-        let Ok(TimedTail { tail, received_ms }) = &mut tails[cursor.number] else { return };
+        let Ok(TimedTail { tail, received_ms, cursors }) = &mut tails[cursor.number] else { return };
         if offset < cursor.from {
             return;
         }
@@ -452,6 +453,11 @@ impl ReadRange {
         tail.epoch_max = tail.epoch_max.max(stamp.epoch);
         tail.received_at_ns_max = tail.received_at_ns_max.max(stamp.received_at_ns);
         received_ms.push(stamp.received_at_ns / 1_000_000);
+        let marks =
+            message.headers().into_iter().flat_map(|headers| headers.iter()).filter(|it| it.key == CURSOR_HEADER);
+        let mark =
+            marks.last().and_then(|header| header.value).map(|value| String::from_utf8_lossy(value).into_owned());
+        cursors.extend(mark.map(|mark| ((stamp.epoch, stamp.sequence), mark)));
         tail.records.push(TailRecord {
             epoch: stamp.epoch,
             sequence: stamp.sequence,

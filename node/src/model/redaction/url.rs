@@ -3,7 +3,7 @@
 
 use crate::model::{
     feed_url::UrlParts,
-    secret::{HIDDEN, Secret, SecretPart, TOKEN_REFERENCE},
+    secret::{HIDDEN, Secret},
     sensitive::{looks_like_token, sensitive, suspicious},
 };
 
@@ -108,19 +108,8 @@ fn shown_parameter(parameter: &str) -> String {
 
 /// Returns a URL's path with token-like segments, such as listen keys, hidden. References stay.
 pub(in crate::model) fn shown_path(path: &str) -> String {
-    let secret = Secret::new(path);
-    let mut shown = String::new();
-    for part in secret.parts() {
-        match part {
-            SecretPart::Literal(text) => shown.push_str(&shown_segments(text)),
-            SecretPart::Env(name) => shown.push_str(&format!("${{env:{name}}}")),
-            SecretPart::Token => shown.push_str(TOKEN_REFERENCE),
-            SecretPart::File { path, key: None } => shown.push_str(&format!("${{file:{path}}}")),
-            SecretPart::File { path, key: Some(key) } => shown.push_str(&format!("${{file:{path}:{key}}}")),
-            SecretPart::Directory { path, file } => shown.push_str(&format!("${{directory:{path}:{file}}}")),
-        }
-    }
-    shown
+    let shown = |(text, is_reference): (&str, bool)| if is_reference { text.to_owned() } else { shown_segments(text) };
+    Secret::new(path).segments().map(shown).collect()
 }
 
 fn shown_segments(path: &str) -> String {

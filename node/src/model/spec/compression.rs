@@ -25,7 +25,7 @@ impl fmt::Display for Compression {
 }
 
 impl ConfigReader<'_> {
-    /// Returns None if frames are not compressed.
+    /// Returns None if frames are not compressed, or are compressed with zstd, which `rules` reads.
     pub(super) fn payload_compression(&mut self) -> Option<Compression> {
         match self.text(PAYLOAD_COMPRESSION).as_deref() {
             Some("gzip") => Some(Compression::Gzip),

@@ -3,9 +3,9 @@
 use twinfeed_dedup::{Distinct, Fields, MessageIdentity, PointerError, Predecessor, SequenceFields};
 
 use super::ConfigReader;
-use crate::model::spec_keys as keys;
+use crate::model::{rule_keys::DEDUP_FIELDS_PATTERN, spec_keys as keys};
 
-const FIELDS: [&str; 2] = [keys::DEDUP_FIELDS_INCLUDE, keys::DEDUP_FIELDS_EXCLUDE];
+const FIELDS: [&str; 3] = [keys::DEDUP_FIELDS_INCLUDE, keys::DEDUP_FIELDS_EXCLUDE, DEDUP_FIELDS_PATTERN];
 const NUMBERS: [&str; 9] = [
     keys::DEDUP_SEQUENCE_FIELD,
     keys::DEDUP_SEQUENCE_BY,
@@ -24,26 +24,19 @@ type Choose = fn(&[&str]) -> Result<Fields, PointerError>;
 impl ConfigReader<'_> {
     /// Returns the identity of messages, and which of them are dropped even when one subscription repeats them.
     pub(super) fn copies(&mut self) -> (MessageIdentity, Distinct) {
-        if self.config.get(keys::DEDUP_MODE).is_some_and(|mode| mode.trim() == "none") {
-            self.invalid(
-                keys::DEDUP_MODE,
-                "none",
-                "Without deduplication, two subscriptions would write every message twice",
-                "messages that the feed itself repeats are already kept; for a single subscription without deduplication, set \
-                 twinfeed.redundancy=single",
-            );
-            return (MessageIdentity::Content, Distinct::None);
-        }
         let Some(mode) = self.text(keys::DEDUP_MODE) else { return (MessageIdentity::Content, Distinct::None) };
         if mode != "sequence" {
             self.refuse(&NUMBERS, &mode, "sequence");
         }
-        if !matches!(mode.as_str(), "fields" | "distinct") {
-            self.refuse(&FIELDS, &mode, "fields");
+        match mode.as_str() {
+            "fields" | "distinct" => {}
+            "none" => self.refuse(&[keys::DEDUP_FIELDS_EXCLUDE], &mode, "fields"),
+            _ => self.refuse(&FIELDS, &mode, "fields"),
         }
         match mode.as_str() {
             "fields" => (self.by_fields(), Distinct::None),
-            "distinct" if FIELDS.iter().any(|key| self.is_given(key)) => (self.by_fields(), Distinct::All),
+            // With `none`, the fields are the id by which a message that the server sends again is recognised.
+            "distinct" | "none" if FIELDS.iter().any(|key| self.is_given(key)) => (self.by_fields(), Distinct::All),
             "distinct" => (MessageIdentity::Content, Distinct::All),
             "sequence" => (self.by_numbers(), Distinct::Numbered),
             _ => (MessageIdentity::Content, Distinct::None),
@@ -95,6 +88,19 @@ impl ConfigReader<'_> {
         }
     }
 
+    fn within_pattern(&mut self, fields: Fields) -> Fields {
+        let Some(pattern) = self.present(DEDUP_FIELDS_PATTERN) else { return fields };
+        fields.clone().within(&pattern).unwrap_or_else(|why| {
+            self.invalid(
+                DEDUP_FIELDS_PATTERN,
+                &pattern,
+                &why,
+                r"for example (?s)\n\n(.*) for the body of a STOMP frame",
+            );
+            fields
+        })
+    }
+
     fn by_fields(&mut self) -> MessageIdentity {
         let include = self.present(keys::DEDUP_FIELDS_INCLUDE);
         let exclude = self.present(keys::DEDUP_FIELDS_EXCLUDE);
@@ -108,7 +114,7 @@ impl ConfigReader<'_> {
             (None, list) => (keys::DEDUP_FIELDS_EXCLUDE, list.unwrap_or_default(), Fields::all_but),
         };
         match choose(&pointers(&list)) {
-            Ok(fields) => MessageIdentity::Fields(fields.into()),
+            Ok(fields) => MessageIdentity::Fields(self.within_pattern(fields).into()),
             Err(why) => {
                 self.invalid(key, &list, &why.to_string(), "for example /connection,/data/sent");
                 MessageIdentity::Content

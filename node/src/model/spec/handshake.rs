@@ -5,6 +5,7 @@ use super::ConfigReader;
 use crate::model::{
     feed_keys as keys,
     message_match::{LANGUAGE, MessageMatch},
+    rule_keys::{FILTER_MATCH, REPLY_KEEP, SNAPSHOT_MATCH},
 };
 
 /// The settings of the subscription handshake.
@@ -53,11 +54,16 @@ impl ConfigReader<'_> {
         }
     }
 
+    /// Returns whether messages are still written if this key matches all of them.
+    fn may_match_all(&mut self, key: &str) -> bool {
+        [keys::SUBSCRIBE_AFTER, FILTER_MATCH, SNAPSHOT_MATCH].contains(&key)
+            || key == keys::REPLY_MATCH && self.flag(REPLY_KEEP)
+    }
+
     pub(super) fn message_match(&mut self, key: &str) -> Option<MessageMatch> {
         let text = self.present(key)?;
         match MessageMatch::parse(&text) {
-            // Only the greeting may match any message.
-            Ok(parsed) if key != keys::SUBSCRIBE_AFTER && parsed.is_any() => {
+            Ok(parsed) if parsed.is_any() && !self.may_match_all(key) => {
                 self.invalid(
                     key,
                     &text,

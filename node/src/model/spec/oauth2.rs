@@ -2,28 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use super::ConfigReader;
+use super::{ConfigReader, templates::is_template};
 use crate::model::{
     feed_keys as keys,
     feed_url::{Endpoint, FeedUrl},
     secret::{Secret, TOKEN_REFERENCE},
-    spec_keys as others,
 };
 
-/// The keys whose values are sent to the feed, and so may contain the token.
-const TOKEN_KEYS: [&str; 11] = [
-    others::WEBSOCKET_URL,
-    others::SECONDARY_URL,
-    others::SUBSCRIPTION_MESSAGE,
-    others::SUBSCRIPTION_MESSAGES,
-    others::HEADERS,
-    others::HEADERS_JSON,
-    others::AUTH_TOKEN,
-    keys::AUTH_PASSWORD,
-    keys::PING_MESSAGE,
-    keys::REPLY_MESSAGE,
-    keys::SUBPROTOCOLS,
-];
+/// Returns whether the key's value is sent to the feed or signed, and so may contain the token.
+fn takes_token(key: &str) -> bool {
+    is_template(key) && key != keys::AUTH_USER
+}
 
 /// The token endpoint and the parameters of a token request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -106,7 +95,7 @@ impl ConfigReader<'_> {
 
     /// Returns the value with token references replaced, if the key allows them. In other keys they are never resolved.
     pub(super) fn without_token(&mut self, key: &str, value: &str) -> Secret {
-        if !TOKEN_KEYS.contains(&key) || !value.contains(TOKEN_REFERENCE) {
+        if !takes_token(key) || !value.contains(TOKEN_REFERENCE) {
             return Secret::new(value);
         }
         if !self.config.contains_key(keys::OAUTH2_TOKEN_URL) {
@@ -119,6 +108,6 @@ impl ConfigReader<'_> {
 
     /// Returns whether the configuration contains an explicit reference to the token.
     pub(super) fn places_token(&self) -> bool {
-        TOKEN_KEYS.iter().any(|key| self.config.get(*key).is_some_and(|value| value.contains(TOKEN_REFERENCE)))
+        self.config.iter().any(|(key, value)| takes_token(key) && value.contains(TOKEN_REFERENCE))
     }
 }

@@ -1,35 +1,25 @@
 //! Checks for keys that are not in the table (unimplemented framework keys, typos and third-party keys), and for
 //! references that would not be resolved.
 
-use super::ConfigReader;
+use super::{ConfigReader, templates::is_template};
 use crate::model::{
     feed_keys::{
-        AUTH_PASSWORD, AUTH_USER, CLIENT_PEM, OAUTH2_CLIENT_ID, OAUTH2_CLIENT_SECRET, OAUTH2_PARAMETERS, OAUTH2_SCOPE,
-        OAUTH2_TOKEN_URL, PING_MESSAGE, PROXY_URL, REPLY_MESSAGE, SUBPROTOCOLS,
+        CLIENT_PEM, OAUTH2_CLIENT_ID, OAUTH2_CLIENT_SECRET, OAUTH2_PARAMETERS, OAUTH2_SCOPE, OAUTH2_TOKEN_URL,
+        PROXY_URL,
     },
     foreign_keys::{FOREIGN_KEYS, KeyHandling, foreign_key},
+    rule_keys::VARIABLE_PREFIX,
     secret::PROVIDERS_HINT,
     spec_keys as keys,
+    template::Template,
 };
 
 /// Prefixes that only this connector uses. An unknown key with one is a typo, even if no known key is similar.
 const OWN_FAMILIES: [&str; 4] = [keys::OWN_PREFIX, "websocket.", "kafka.", "producer."];
-/// Keys whose references a node resolves, besides `producer.override.*`.
-const RESOLVED: [&str; 21] = [
-    keys::WEBSOCKET_URL,
-    keys::SECONDARY_URL,
-    keys::SUBSCRIPTION_MESSAGE,
-    keys::SUBSCRIPTION_MESSAGES,
-    keys::HEADERS,
-    keys::HEADERS_JSON,
-    keys::AUTH_TOKEN,
+/// Keys whose references a node resolves, besides `producer.override.*` and templates.
+const RESOLVED: [&str; 9] = [
     keys::BACKFILL_URL,
     keys::BACKFILL_MESSAGE,
-    PING_MESSAGE,
-    REPLY_MESSAGE,
-    SUBPROTOCOLS,
-    AUTH_USER,
-    AUTH_PASSWORD,
     PROXY_URL,
     CLIENT_PEM,
     OAUTH2_TOKEN_URL,
@@ -48,7 +38,7 @@ impl ConfigReader<'_> {
         let config = self.config;
         for (key, value) in config {
             let is_known = keys::definition(key).is_some() || twinfeed_transform::is_key(key);
-            if is_known || key.starts_with(keys::PRODUCER_OVERRIDE_PREFIX) {
+            if is_known || key.starts_with(keys::PRODUCER_OVERRIDE_PREFIX) || key.starts_with(VARIABLE_PREFIX) {
                 continue;
             }
             match foreign_key(key) {
@@ -84,8 +74,14 @@ impl ConfigReader<'_> {
         for (key, value) in config {
             let secret = self.without_token(key, value);
             let is_override = key.starts_with(keys::PRODUCER_OVERRIDE_PREFIX);
-            if RESOLVED.contains(&key.as_str()) || is_override {
-                if let Some(why) = secret.bad_reference() {
+            if RESOLVED.contains(&key.as_str()) || is_override || is_template(key) {
+                // `check_templates` reports the errors in computed references.
+                let literal = if is_template(key) {
+                    Template::parse(secret.expose()).unwrap_or_default().literal()
+                } else {
+                    secret
+                };
+                if let Some(why) = literal.bad_reference() {
                     let message = format!("Invalid value for configuration {key}: {why}");
                     self.error(key, message, PROVIDERS_HINT);
                 }

@@ -118,6 +118,11 @@ impl SequenceOrder {
         self.waiting.contains(&fingerprint.as_u128())
     }
 
+    /// Returns whether no frame is held back.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.ready.is_empty()
+    }
+
     /// Returns the next frame that is ready to be merged.
     pub(crate) fn next(&mut self, now_ms: u64) -> Option<Frame<Payload>> {
         while self.ready.is_empty() {

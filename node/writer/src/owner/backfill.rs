@@ -1,4 +1,4 @@
-//! Records that come from neither subscription: backfilled messages, and notices about missing ones.
+//! Records that come from neither subscription: backfilled messages, notices about missing ones, and fresh snapshots.
 
 use twinfeed_dedup::{Fingerprint, FrameKind as Kind, SubscriptionId};
 
@@ -19,6 +19,18 @@ impl StreamOwner {
         let payload =
             Payload { bytes: text.into(), kind: FrameKind::Text, received_at_ns: now.wall_ns, is_notice: true };
         self.merge.add_generated(fingerprint, bytes, payload);
+    }
+
+    /// Writes a message of another connection directly after this node's last frame. Returns false if later messages
+    /// have been written, or earlier ones are still held back.
+    pub(crate) fn insert(&mut self, frame: Frame) -> bool {
+        let twinfeed_dedup::Frame { fingerprint, bytes, payload, .. } =
+            payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame);
+        let is_level = self.merge.is_level_with_own() && self.order.as_ref().is_none_or(|order| order.is_empty());
+        if is_level {
+            self.merge.add_generated(fingerprint, bytes, payload);
+        }
+        is_level
     }
 
     /// Writes the found messages whose sequence numbers are missing, and returns their count.

@@ -48,6 +48,7 @@ impl StreamOwner {
             }
         }
         self.in_flight = Arc::new(in_flight);
+        self.answerable.iter_mut().filter(|_| !self.merge.has_ready()).for_each(|it| it.all_taken());
         Some(oversize)
     }
 
@@ -97,6 +98,7 @@ impl StreamOwner {
             self.merge.committed_up_to(self.sent_through);
             Arc::new(Arc::make_mut(&mut self.in_flight).drain(..count).collect())
         };
+        self.answerable.iter_mut().for_each(|it| it.committed(&records, self.in_flight.is_empty()));
         if let Some(commits) = &mut self.recent_commits {
             commits.committed(&records);
         }

@@ -21,6 +21,12 @@ impl WriterStream {
         events
     }
 
+    /// See [`crate::Writer::insert`].
+    pub(crate) fn insert(&mut self, (subscription, frames): (u64, Vec<Frame>), frame: Frame, now: Now) -> bool {
+        self.take_frames(subscription, frames, now);
+        !self.is_leaving && self.owner().is_some_and(|owner| owner.insert(frame))
+    }
+
     pub(crate) fn next_backfill(&mut self, now: Now) -> Option<Output> {
         let stream = self.id();
         let numbers = self.owner()?.order.as_mut()?.next_backfill(now.ms())?;

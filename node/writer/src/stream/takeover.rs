@@ -37,7 +37,8 @@ impl WriterStream {
     pub(crate) fn opened(&mut self, mut found: StreamTopicState, now: Now) {
         let init = if let StreamPhase::Initialising(init) = &self.phase { Some(init) } else { None };
         let follows_preamble = init.is_some_and(|init| init.follows_preamble(&found.tail));
-        if init.is_some_and(|init| init.tail_from == TailFrom::End) && !self.spill.has_leftovers() {
+        let resumes = self.is_replayed() && init.is_some_and(|init| !init.redundant) && !found.tail.is_empty();
+        if init.is_some_and(|init| init.tail_from == TailFrom::End) && !self.spill.has_leftovers() && !resumes {
             // The last record was read only to bound the gap.
             found.tail.clear();
         }
@@ -52,7 +53,11 @@ impl WriterStream {
                 self.spill.keep(|_| false);
                 let gap = init.gap(found.last_received_at_ms.or(self.read_since_ms), now.wall_ms());
                 let gap = gap.map(|gap| if follows_preamble { gap.with_preamble() } else { gap });
-                self.go_live(init, TopicReading { found, tail_records }, gap, now);
+                let reading = TopicReading { found, tail_records };
+                match gap.filter(|_| resumes) {
+                    Some(gap) => self.resume(init.epoch, reading, gap, now),
+                    None => self.go_live(init, reading, gap, now),
+                }
             }
             StreamPhase::Owner(mut owner) => {
                 let StreamTopicState { tail, offsets, payload_bytes_max, .. } = found;

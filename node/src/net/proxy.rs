@@ -1,19 +1,19 @@
-//! Opens a tunnel to the feed through an HTTP proxy with CONNECT. `dial` connects to the proxy first and then uses the
+//! Opens a tunnel through an HTTP proxy with CONNECT. `client` connects to the proxy first and then uses the
 //! tunnel. The proxy is responsible for what it can reach: only literal addresses, in any spelling, are checked here.
 
 use tokio::net::TcpStream;
 
 use super::{
     error::Error,
-    headers::basic,
+    http::{USER_AGENT, basic_authorization},
     policy::{Policy, literal_address},
     redactor::Redactor,
-    upgrade::{self, UpgradeRequest},
+    response::exchange,
 };
 use crate::model::{feed_url::Endpoint, frame::EndKind};
 
 /// Turns `tcp`, a connection to `proxy`, into a tunnel to the feed at `to`.
-pub(super) async fn tunnel(
+pub(crate) async fn tunnel(
     tcp: &mut TcpStream,
     proxy: &Endpoint,
     to: &Endpoint,
@@ -23,10 +23,14 @@ pub(super) async fn tunnel(
     if let Some(why) = literal_address(&to.host).and_then(|address| policy.refuses(address)) {
         return Err(Error::Refused { host: to.host.clone(), why });
     }
-    let authorization = proxy.user_info.as_ref().map(|user_info| basic(user_info, sent)).transpose()?;
     let failed = |why: String| Error::ended(EndKind::Connect, format!("the proxy {}: {why}", proxy.authority));
-    let request = UpgradeRequest::tunnel(to, authorization.as_ref());
-    let answered = upgrade::exchange(tcp, &request).await.map_err(|error| failed(error.reason()))?;
+    let to = to.address();
+    let mut request = format!("CONNECT {to} HTTP/1.1\r\nHost: {to}\r\nUser-Agent: {USER_AGENT}\r\n").into_bytes();
+    if let Some(user_info) = &proxy.user_info {
+        request.extend([b"Proxy-Authorization: ", basic_authorization(user_info, sent).as_bytes(), b"\r\n"].concat());
+    }
+    request.extend(b"\r\n");
+    let answered = exchange(tcp, &request).await.map_err(|error| failed(error.reason()))?;
     match answered.status() {
         // The client sends first in the tunnel, so extra bytes cannot be from the feed.
         200..300 if answered.has_rest() => Err(failed("it sent unexpected data after the response to CONNECT".into())),

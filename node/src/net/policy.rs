@@ -1,5 +1,5 @@
 //! Outbound connection policy for feeds, redirect targets, proxies and token servers. Anyone who may create a connector
-//! chooses these URLs, so the node must not expose hosts that only it can reach (SSRF). Pure. `dial` resolves a name
+//! chooses these URLs, so the node must not expose hosts that only it can reach (SSRF). Pure. `client` resolves a name
 //! itself, checks every address here, and connects to that exact address, because a second lookup could differ.
 
 use std::{
@@ -42,7 +42,7 @@ impl Default for Policy {
 
 impl Policy {
     /// Checks the scheme and port of a feed or token server. Returns the reason for refusing it, if any.
-    pub(super) fn refuses_endpoint(&self, endpoint: &Endpoint) -> Option<String> {
+    pub(crate) fn refuses_endpoint(&self, endpoint: &Endpoint) -> Option<String> {
         if !endpoint.secure && !self.plain {
             return Some("the URL does not use TLS, which feeds.schemes requires".to_owned());
         }
@@ -87,7 +87,7 @@ impl Policy {
 
 /// Returns the address that a URL's host denotes without a DNS lookup. Some proxies parse `2852039166` or
 /// `0xa9.0xfe.43518` as `inet_aton` does.
-pub(super) fn literal_address(host: &str) -> Option<IpAddr> {
+pub(crate) fn literal_address(host: &str) -> Option<IpAddr> {
     let host = host.strip_suffix('.').unwrap_or(host);
     if host.eq_ignore_ascii_case("localhost") || host.to_ascii_lowercase().ends_with(".localhost") {
         return Some(Ipv4Addr::LOCALHOST.into());

@@ -2,8 +2,14 @@
 //! reasons. `dial` records the values, and any code that shows text from a server calls `redact`. It does not try to
 //! tell which values are secret: header values, query values and resolved references all count.
 
+use std::{collections::VecDeque, fmt};
+
 use super::error::printable;
-use crate::model::{redaction::secrets_of_messages, secret::HIDDEN, sensitive::looks_like_token};
+use crate::model::{
+    redaction::{redacted_message, secrets_of_messages},
+    secret::HIDDEN,
+    sensitive::{looks_like_token, sensitive},
+};
 
 /// Shorter values are not redacted: they are not secrets, and hiding every `1` would garble the text.
 const CHARS_MIN: usize = 4;
@@ -11,57 +17,97 @@ const CHARS_MIN: usize = 4;
 /// Maximum number of characters shown of a message from the server.
 const QUOTE_CHARS_MAX: usize = 160;
 
-/// The values that were sent. No `Debug`: they may be secrets.
+/// Maximum number of computed values that are kept.
+const COMPUTED_MAX: usize = 64;
+
+/// The configured and the computed values that were sent. They may be secrets, so `Debug` shows none.
 #[derive(Clone, Default)]
-pub(super) struct Redactor(Vec<String>);
+pub(crate) struct Redactor(Vec<String>, VecDeque<String>);
+
+impl fmt::Debug for Redactor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(HIDDEN)
+    }
+}
 
 impl Redactor {
+    pub(crate) fn note_all(&mut self, other: &Self) {
+        other.0.iter().chain(&other.1).for_each(|value| self.note(value));
+    }
+
+    /// Records a value that is computed for a message. Only the latest are kept: a connection may sign every ping.
+    pub(crate) fn note_computed(&mut self, value: &str) {
+        if value.chars().count() >= CHARS_MIN && !self.1.iter().any(|known| known == value) {
+            self.1.truncate(COMPUTED_MAX - 1);
+            self.1.push_front(value.to_owned());
+        }
+    }
+
     /// Records a value, and separately the part after a scheme such as `Bearer`.
-    pub(super) fn note(&mut self, value: &str) {
+    pub(crate) fn note(&mut self, value: &str) {
         let (whole, rest) = (value.trim(), value.trim().split_once(' ').map_or("", |(_, rest)| rest.trim()));
         for value in [whole, rest] {
-            if value.chars().count() >= CHARS_MIN {
+            if value.chars().count() >= CHARS_MIN && !self.0.iter().any(|known| known == value) {
                 self.0.push(value.to_owned());
             }
         }
         // Longest first, because a value may contain a shorter one.
         self.0.sort_by_key(|value| std::cmp::Reverse(value.len()));
-        self.0.dedup();
     }
 
     /// Records the values of a query string.
-    pub(super) fn note_query(&mut self, path_and_query: &str) {
+    pub(crate) fn note_query(&mut self, path_and_query: &str) {
         if let Some((_, query)) = path_and_query.split_once('?') {
             self.note(query);
             query.split('&').for_each(|pair| self.note(pair.split_once('=').map_or(pair, |(_, value)| value)));
         }
     }
 
+    /// Records the value of a header, unless it only describes the client or the content.
+    pub(crate) fn note_header(&mut self, name: &str, value: &str) {
+        if !["user-agent", "content-type", "accept"].iter().any(|public| public.eq_ignore_ascii_case(name)) {
+            self.note_computed(value.trim());
+            value.split_once(' ').into_iter().for_each(|(_, credential)| self.note_computed(credential.trim()));
+        }
+    }
+
+    /// Records the secret values of a request's body, which is JSON or a form.
+    pub(crate) fn note_body(&mut self, body: &str) {
+        let of_form = form_urlencoded::parse(body.as_bytes()).filter(|(name, _)| sensitive(name));
+        let secrets = secrets_of_messages(&[body.to_owned()]).into_iter().chain(of_form.map(|(_, value)| value.into()));
+        secrets.for_each(|secret| self.note_computed(&secret));
+    }
+
     /// Records the list elements that look like tokens. The others are names, which are useful in an error.
-    pub(super) fn note_tokens(&mut self, list: &str) {
+    pub(crate) fn note_tokens(&mut self, list: &str) {
         list.split(',').map(str::trim).filter(|text| looks_like_token(text)).for_each(|text| self.note(text));
     }
 
     /// Records the values in subscription messages that are redacted wherever the messages are shown.
-    pub(super) fn note_messages(&mut self, messages: &[String]) {
+    pub(crate) fn note_messages(&mut self, messages: &[String]) {
         secrets_of_messages(messages).iter().for_each(|secret| self.note(secret));
     }
 
     /// Returns the start of a message from the server, redacted and safe to display.
-    pub(super) fn quoted(&self, message: &[u8]) -> String {
+    pub(crate) fn quoted(&self, message: &[u8]) -> String {
         let text = String::from_utf8_lossy(message);
         // Re-serialise JSON, so that an escape such as `\/` cannot hide a secret from the search.
         let plain = serde_json::from_str::<serde_json::Value>(&text).map(|json| json.to_string());
         printable(&self.redact(plain.as_deref().unwrap_or(&text)), QUOTE_CHARS_MAX)
     }
 
+    /// Like `quoted`, for a message that may also hold secrets of the server's own.
+    pub(crate) fn quoted_safely(&self, message: &str) -> String {
+        self.quoted(redacted_message(message).as_bytes())
+    }
+
     /// Redacts the recorded values from a server's text, including a value that is truncated at the end of the text.
-    pub(super) fn redact(&self, text: &str) -> String {
+    pub(crate) fn redact(&self, text: &str) -> String {
         let mut shown = text.to_owned();
-        for value in &self.0 {
+        for value in self.1.iter().chain(&self.0) {
             shown = shown.replace(value, HIDDEN);
         }
-        for value in &self.0 {
+        for value in self.1.iter().chain(&self.0) {
             let beginnings = value.char_indices().map(|(at, _)| &value[..at]).skip(CHARS_MIN);
             if let Some(beginning) = beginnings.filter(|beginning| shown.ends_with(beginning)).last() {
                 shown.truncate(shown.len() - beginning.len());

@@ -42,7 +42,7 @@ impl Default for SecretSources {
 
 impl SecretSources {
     /// Replaces every reference in `secret` with its value, and records the values in `sent`.
-    pub(super) async fn resolve(&self, secret: &Secret, sent: &mut Redactor) -> Result<String, Error> {
+    pub(crate) async fn resolve(&self, secret: &Secret, sent: &mut Redactor) -> Result<String, Error> {
         let mut text = String::new();
         for part in secret.parts() {
             let resolved = match part {
@@ -119,6 +119,13 @@ impl SecretSources {
 
     /// Reads a file, without its trailing line ends. Errors name `reference`.
     async fn file(&self, reference: &str, path: &str) -> Result<String, Error> {
+        let text = String::from_utf8(self.bytes(reference, path, FILE_BYTES_MAX).await?);
+        let text = text.map_err(|_| unusable(format!("{reference} is not utf-8 text")))?;
+        Ok(text.trim_end_matches(['\n', '\r']).to_owned())
+    }
+
+    /// Reads a regular file below the root. Errors name `reference`.
+    pub(crate) async fn bytes(&self, reference: &str, path: &str, bytes_max: u64) -> Result<Vec<u8>, Error> {
         let refused = |why: &str| unusable(format!("{reference} {why}"));
         let outside = |remark: &str| {
             let root = self.file_root.display();
@@ -150,13 +157,12 @@ impl SecretSources {
         if !file.metadata().await.is_ok_and(|kind| kind.is_file()) {
             return Err(refused("is not a regular file"));
         }
-        let mut text = String::new();
-        let mut limited = file.take(FILE_BYTES_MAX + 1);
-        let read = limited.read_to_string(&mut text).await.map_err(|_| refused("is not utf-8 text"))?;
-        if read as u64 > FILE_BYTES_MAX {
-            return Err(refused(&format!("is larger than {FILE_BYTES_MAX} bytes")));
+        let mut bytes = Vec::new();
+        let read = file.take(bytes_max + 1).read_to_end(&mut bytes).await.map_err(|_| refused("cannot be read"))?;
+        if read as u64 > bytes_max {
+            return Err(refused(&format!("is larger than {bytes_max} bytes")));
         }
-        Ok(text.trim_end_matches(['\n', '\r']).to_owned())
+        Ok(bytes)
     }
 }
 

@@ -1,18 +1,16 @@
-//! Errors that prevent or end a subscription. They appear in status, events and logs, so none may contain a header, a
+//! Errors that prevent or end a connection. They appear in status, events and logs, so none may contain a header, a
 //! query, user info, or unescaped bytes from the server.
 
 use std::{fmt, io, time::Duration};
 
-use tokio_tungstenite::tungstenite::{
-    self,
-    error::{CapacityError, ProtocolError},
+use crate::{
+    model::{feed_url::FeedUrl, frame::EndKind},
+    telemetry::cause,
 };
-
-use crate::{model::frame::EndKind, telemetry::cause};
 
 /// Upper bound on `Retry-After`. A wrong value, or a day-long ban, must not keep a subscription down long after the
 /// server's operator has fixed the cause.
-pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 /// Maximum length of a reason, in characters.
 const REASON_CHARS_MAX: usize = 300;
 
@@ -117,8 +115,13 @@ pub enum Error {
 }
 
 impl Error {
-    pub(super) fn ended(kind: EndKind, why: impl Into<String>) -> Self {
+    pub(crate) fn ended(kind: EndKind, why: impl Into<String>) -> Self {
         Self::Ended { kind, why: why.into() }
+    }
+
+    /// The resolved URL may hold secrets, so neither it nor the parse error is shown.
+    pub(crate) fn invalid_url(url: &FeedUrl) -> Self {
+        Self::Unusable(format!("{} is not a valid URL once its references are resolved", url.public))
     }
 
     /// Returns the category under which the error is counted.
@@ -133,7 +136,7 @@ impl Error {
     }
 
     /// Returns the server's `Retry-After`, capped at `RETRY_AFTER_MAX`.
-    pub(super) fn retry_after(&self) -> Option<Duration> {
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
         match self {
             Self::NotUpgraded(refusal) => refusal.retry_after.map(|asked| asked.min(RETRY_AFTER_MAX)),
             _ => None,
@@ -141,7 +144,7 @@ impl Error {
     }
 
     /// Returns true if the server answered 401.
-    pub(super) fn is_unauthorized(&self) -> bool {
+    pub(crate) fn is_unauthorized(&self) -> bool {
         matches!(self, Self::NotUpgraded(refusal) if refusal.status == 401)
     }
 
@@ -158,7 +161,7 @@ impl Error {
     }
 
     /// Like `reason`, but a timeout or a TLS failure names no connector key. For requests that the node makes for itself.
-    pub(super) fn reason_without_key(&self) -> String {
+    pub(crate) fn reason_without_key(&self) -> String {
         let reason = match self {
             Self::TimedOut { stage, limit_ms } => format!("{} took longer than {limit_ms} ms", stage.name()),
             Self::Unreachable { source, .. } => format!("{self}: {}", cause::describe(source)),
@@ -166,40 +169,6 @@ impl Error {
             Self::Unusable(_) | Self::Refused { .. } | Self::NotUpgraded(_) | Self::Ended { .. } => self.to_string(),
         };
         printable(&reason, REASON_CHARS_MAX)
-    }
-
-    /// Converts a tungstenite error on an upgraded connection.
-    pub(super) fn from_websocket(error: tungstenite::Error, message_bytes_max: usize) -> Self {
-        use tungstenite::Error as E;
-        let (kind, why) = match error {
-            E::Capacity(CapacityError::MessageTooLong { size, .. }) => (
-                EndKind::Oversize,
-                format!(
-                    "a message of {size} bytes or more exceeds twinfeed.websocket.message.bytes.max \
-                     ({message_bytes_max})"
-                ),
-            ),
-            E::Io(source) if source.get_ref().is_some_and(|inner| inner.is::<super::guard::Flooded>()) => {
-                (EndKind::Protocol, source.to_string())
-            }
-            E::Io(source) => (EndKind::Closed, format!("connection lost: {source}")),
-            E::Protocol(ProtocolError::ResetWithoutClosingHandshake) | E::ConnectionClosed | E::AlreadyClosed => {
-                (EndKind::Closed, "the server closed the connection without a close frame".into())
-            }
-            E::Protocol(ProtocolError::NonZeroReservedBits) => (
-                EndKind::Protocol,
-                "the server sent a frame with a reserved bit set, which suggests compression (permessage-deflate) that was \
-                 not negotiated; turn compression off on the server"
-                    .into(),
-            ),
-            E::Protocol(source) => (EndKind::Protocol, format!("the server broke the websocket protocol: {source}")),
-            E::Utf8(_) => (EndKind::Protocol, "the server sent a text message that is not utf-8".into()),
-            E::WriteBufferFull(_) => (EndKind::Idle, "a message to the server exceeds the write buffer".into()),
-            E::Capacity(_) | E::Http(_) | E::HttpFormat(_) | E::Url(_) | E::Tls(_) | E::AttackAttempt => {
-                (EndKind::Protocol, "the websocket connection could not be used".into())
-            }
-        };
-        Self::Ended { kind, why }
     }
 }
 
@@ -236,7 +205,7 @@ const fn advice(status: u16) -> &'static str {
 }
 
 /// Makes remote text safe for one log line: escapes control characters and caps the length. `…` marks a cut.
-pub(super) fn printable(text: &str, chars_max: usize) -> String {
+pub(crate) fn printable(text: &str, chars_max: usize) -> String {
     let mut escaped = text.chars().flat_map(|c| {
         let escape = if c.is_control() { Some(c.escape_default()) } else { None };
         let plain = if c.is_control() { None } else { Some(c) };
@@ -279,8 +248,6 @@ mod tests {
         let timed_out = Error::TimedOut { stage: DialStage::Upgrade, limit_ms: 5 };
         assert!(timed_out.reason().contains("twinfeed.websocket.upgrade.timeout.ms"));
         assert_eq!(timed_out.reason_without_key(), "the websocket upgrade took longer than 5 ms");
-        let reserved = Error::from_websocket(tungstenite::Error::Protocol(ProtocolError::NonZeroReservedBits), 1);
-        assert!(reserved.reason().contains("permessage-deflate"), "{}", reserved.reason());
     }
 
     #[test]

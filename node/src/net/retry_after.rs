@@ -4,7 +4,7 @@
 use std::time::{Duration, SystemTime};
 
 /// Returns the requested wait, or `None` if `value` is neither seconds nor a date. A date in the past gives zero.
-pub(super) fn retry_after(value: &str, server_date: Option<&str>, now: SystemTime) -> Option<Duration> {
+pub(crate) fn retry_after(value: &str, server_date: Option<&str>, now: SystemTime) -> Option<Duration> {
     let value = value.trim();
     if !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_digit()) {
         // A number that overflows means a very long wait, not a missing one.

@@ -1,4 +1,4 @@
-//! TLS to a feed, trusting the public CAs and those in a connector's CA file. Configurations are cached so that a
+//! TLS to a server, trusting the public CAs and those in a connector's CA file. Configurations are cached so that a
 //! reconnect resumes its TLS session. The file is read on every dial, so a rotated file applies to the next connection.
 
 use std::{
@@ -10,14 +10,14 @@ use std::{
 };
 
 use rustls::{
-    ClientConfig, RootCertStore,
+    ClientConfig,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
 };
 use tokio::{io::AsyncReadExt, net::TcpStream};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::error::Error;
+use super::{error::Error, verifier::ServerVerifier};
 use crate::model::feed_url::Endpoint;
 
 /// Largest CA file read, in bytes.
@@ -47,7 +47,7 @@ impl fmt::Debug for TlsConfigs {
 impl TlsConfigs {
     /// Returns a configuration that trusts the public CAs and those in `ca_file`, and presents the certificate in
     /// `client_pem`.
-    pub(super) async fn trusting(
+    pub(crate) async fn trusting(
         &self,
         ca_file: Option<&str>,
         client_pem: Option<&str>,
@@ -70,9 +70,9 @@ impl TlsConfigs {
             None => Vec::new(),
             Some(path) => certificates(&pem).map_err(|why| unusable(path, why))?,
         };
-        let roots = roots(further).map_err(|why| unusable(ca_file.unwrap_or_default(), why))?;
+        let verifier = ServerVerifier::new(further).map_err(|why| unusable(ca_file.unwrap_or_default(), why))?;
         let config =
-            config(roots, client_pem).map_err(|why| Error::Unusable(format!("twinfeed.tls.client.pem: {why}")))?;
+            config(verifier, client_pem).map_err(|why| Error::Unusable(format!("twinfeed.tls.client.pem: {why}")))?;
         let mut configs = self.0.lock().expect("no panic while the configurations are locked");
         if configs.len() >= CONFIGS_MAX && !configs.contains_key(&key) {
             configs.clear();
@@ -83,7 +83,7 @@ impl TlsConfigs {
 }
 
 /// Performs the TLS handshake with `endpoint`, whose host is a name or an address.
-pub(super) async fn handshake(
+pub(crate) async fn handshake(
     endpoint: &Endpoint,
     config: Arc<ClientConfig>,
     tcp: TcpStream,
@@ -99,19 +99,11 @@ pub(super) async fn handshake(
     connected.map_err(|source| Error::Tls { host: host.to_owned(), source })
 }
 
-fn roots(further: Vec<CertificateDer<'static>>) -> Result<RootCertStore, String> {
-    let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
-    for certificate in further {
-        roots.add(certificate).map_err(|error| format!("holds an unusable certificate: {error}"))?;
-    }
-    Ok(roots)
-}
-
-fn config(roots: RootCertStore, client_pem: Option<&str>) -> Result<Arc<ClientConfig>, String> {
+fn config(verifier: ServerVerifier, client_pem: Option<&str>) -> Result<Arc<ClientConfig>, String> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder.expect("the provider supports the default versions");
-    let builder = builder.with_root_certificates(roots);
+    let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let Some(pem) = client_pem else { return Ok(Arc::new(builder.with_no_client_auth())) };
     let chain = certificates(pem.as_bytes())?;
     // Drop the parser's error, as for certificates: it may quote the input.

@@ -1,0 +1,108 @@
+//! The configuration keys of a feed's [`FeedRules`](super::spec::FeedRules), listed with all others by `spec_keys`.
+
+use super::spec_keys::{DAY_MS, KeyDefinition, KeyType, key};
+
+/// Followed by a variable's name and one of its keys.
+pub const VARIABLE_PREFIX: &str = "twinfeed.vars.";
+pub const CURSOR_FIELD: &str = "twinfeed.cursor.field";
+pub const CURSOR_PARAMETER: &str = "twinfeed.cursor.parameter";
+pub const CURSOR_INITIAL: &str = "twinfeed.cursor.initial";
+pub const CURSOR_REWIND: &str = "twinfeed.cursor.rewind";
+pub const SPLIT: &str = "twinfeed.split";
+pub const SPLIT_FIELD: &str = "twinfeed.split.field";
+pub const SPLIT_ELEMENTS_MAX: &str = "twinfeed.split.elements.max";
+pub const CHANNEL_FIELD: &str = "twinfeed.channel.field";
+pub const CHANNEL_ACK_ID: &str = "twinfeed.channel.ack.id.field";
+pub const CHANNEL_ACK_NAMES: &str = "twinfeed.channel.ack.name.fields";
+pub const FILTER_MATCH: &str = "twinfeed.filter.match";
+pub const SNAPSHOT_MATCH: &str = "twinfeed.snapshot.match";
+pub const SNAPSHOT_INTERVAL_MS: &str = "twinfeed.snapshot.interval.ms";
+pub const REPLY_KEEP: &str = "twinfeed.websocket.reply.keep";
+pub const RENEW_MATCH: &str = "twinfeed.websocket.renew.match";
+pub const RENEW_URL_FIELD: &str = "twinfeed.websocket.renew.url.field";
+pub const RENEW_RESUBSCRIBE: &str = "twinfeed.websocket.renew.resubscribe";
+pub const OUTGOING_ENCODING: &str = "twinfeed.websocket.outgoing.encoding";
+pub const PAYLOAD_DICTIONARY: &str = "twinfeed.websocket.payload.dictionary.file";
+pub const PERMESSAGE_DEFLATE: &str = "twinfeed.websocket.permessage.deflate";
+pub const DEDUP_FIELDS_PATTERN: &str = "twinfeed.dedup.fields.pattern";
+
+/// Splits `twinfeed.vars.NAME.KEY` into the name and the key.
+pub(crate) fn variable_key(key: &str) -> Option<(&str, &str)> {
+    key.strip_prefix(VARIABLE_PREFIX)?.split_once('.')
+}
+
+const fn text(name: &'static str, doc: &'static str) -> KeyDefinition {
+    key(name, KeyType::Text, None, doc).low()
+}
+
+/// The definitions of these keys.
+pub const RULE_KEYS: &[KeyDefinition] = &[
+    text(
+        CURSOR_FIELD,
+        "JSON pointer to a message's position in a feed that can replay. Each connection resumes from the last committed record.",
+    ),
+    text(CURSOR_PARAMETER, "Query parameter that carries the cursor. Alternatively, write ${cursor:value} where the feed expects it."),
+    text(CURSOR_INITIAL, "Cursor to start from while the topic has no record. If unset, the feed is read from now on."),
+    key(
+        CURSOR_REWIND,
+        KeyType::Long { min: 0, max: i64::MAX },
+        Some("1"),
+        "Amount that is subtracted from an integer cursor, so that the replay includes the last committed record.",
+    )
+    .low(),
+    key(SPLIT, KeyType::Flag, Some("false"), "Whether each element of a JSON array becomes a message, before the subscriptions are compared.").low(),
+    text(SPLIT_FIELD, "JSON pointer to the array to split, such as /data. If unset, the message is the array."),
+    key(
+        SPLIT_ELEMENTS_MAX,
+        KeyType::Int { min: 1, max: 10_000_000 },
+        Some("100000"),
+        "Maximum number of elements of an array that is split. A longer one closes the connection.",
+    )
+    .low(),
+    text(CHANNEL_FIELD, "JSON pointer to a channel number that belongs to the connection, such as /0. It is replaced by the channel's name."),
+    text(CHANNEL_ACK_ID, "JSON pointer to the channel number in an acknowledgement, such as /chanId."),
+    text(CHANNEL_ACK_NAMES, "Comma-separated JSON pointers to the parts of the channel's name in an acknowledgement, such as /channel,/symbol."),
+    text(FILTER_MATCH, "Match for the messages to write. All others are dropped before the subscriptions are compared."),
+    text(SNAPSHOT_MATCH, "Match for snapshots. Their records get the header tf.snapshot."),
+    key(
+        SNAPSHOT_INTERVAL_MS,
+        KeyType::Long { min: 0, max: DAY_MS },
+        Some("0"),
+        "Interval in milliseconds at which a further connection fetches fresh snapshots for the topic; 0 disables it.",
+    )
+    .low(),
+    key(
+        REPLY_KEEP,
+        KeyType::Flag,
+        Some("false"),
+        "Whether messages that are answered are also written. With twinfeed.dedup.mode=none, the answer follows the commit.",
+    )
+    .low(),
+    text(
+        RENEW_MATCH,
+        "Match for the server's announcement of a disconnect, which is not written. The subscriptions are then renewed one after the other, \
+         each before its old connection is closed.",
+    ),
+    text(RENEW_URL_FIELD, "JSON pointer to the URL to connect to, in the announcement of a disconnect."),
+    key(RENEW_RESUBSCRIBE, KeyType::Flag, Some("true"), "Whether to subscribe again at an announced URL.").low(),
+    key(
+        OUTGOING_ENCODING,
+        KeyType::Choice(&["text", "base64", "hex"]),
+        Some("text"),
+        "Encoding of the subscription and ping messages. With base64 or hex they are decoded and sent as binary frames.",
+    )
+    .low(),
+    text(PAYLOAD_DICTIONARY, "With twinfeed.websocket.payload.compression=zstd: path of the dictionary on the nodes, below secrets.file_root."),
+    key(
+        PERMESSAGE_DEFLATE,
+        KeyType::Flag,
+        Some("false"),
+        "Whether to offer the permessage-deflate extension. twinfeed.websocket.message.bytes.max limits the decompressed size.",
+    )
+    .low(),
+    text(
+        DEDUP_FIELDS_PATTERN,
+        "With twinfeed.dedup.mode=fields or distinct: regular expression whose groups are the part of a message that is compared. If that part \
+         is JSON, the included or excluded fields apply to it. A message that does not match is compared as a whole.",
+    ),
+];

@@ -1,0 +1,118 @@
+//! Passes the events of feeds and of the relay to the writer.
+
+use std::time::Instant;
+
+use futures_util::FutureExt;
+use twinfeed_dedup::ToStandby;
+use twinfeed_writer::{AssignedRole, Input};
+
+use super::WriterActor;
+use crate::{
+    faults::{self, Bug, Point},
+    model::{
+        frame::FeedEvent,
+        relay::{OwnerMessage, StandbyMessage},
+    },
+    pipeline::{
+        connections::ConnectionSlot,
+        relay_end::{RelayEnd, RelayEvent},
+        scheduler::Traffic,
+    },
+    relay_session::StreamMessage,
+};
+
+/// Maximum number of events handled before control is polled again. That poll costs more than a small event; a large
+/// event takes about 0.1 ms.
+const EVENTS_PER_TURN_MAX: usize = 8;
+
+impl WriterActor {
+    /// Handles `first` and any further traffic that is ready, up to [`EVENTS_PER_TURN_MAX`] events.
+    pub(super) fn handle_ready_traffic(&mut self, first: Traffic) {
+        self.handle_traffic(first);
+        for _ in 1..EVENTS_PER_TURN_MAX {
+            match self.junction.next(&mut self.lines, &mut self.relay).now_or_never() {
+                // The next loop iteration sends more and then polls again.
+                None | Some(Traffic::Relayed(RelayEvent::Writable)) => return,
+                Some(more) => self.handle_traffic(more),
+            }
+        }
+    }
+
+    fn handle_traffic(&mut self, traffic: Traffic) {
+        if self.options.taps.is_any_open() {
+            self.copy_to_taps(&traffic);
+        }
+        if let Some(traffic) = self.withhold(traffic) {
+            self.deliver(traffic);
+        }
+    }
+
+    pub(super) fn deliver(&mut self, traffic: Traffic) {
+        match traffic {
+            Traffic::Fed((stream, ConnectionSlot::LocalSecondary), event) => {
+                self.members.touched(stream);
+                self.step(Input::StandInFed { stream, event });
+            }
+            Traffic::Fed((stream, ConnectionSlot::Primary), event) => {
+                self.members.touched(stream);
+                let stands_by = matches!(self.members.role, AssignedRole::Standby { .. });
+                let retains = stands_by && matches!(event, FeedEvent::Frames { .. });
+                if retains {
+                    faults::point(Point::StandbyBeforeRetain);
+                }
+                self.step(Input::Fed { stream, event });
+                if retains {
+                    faults::point(Point::StandbyBeforeSend);
+                    self.relay_send_at.get_or_insert_with(|| Instant::now() + self.members.relay_linger());
+                }
+            }
+            Traffic::Relayed(RelayEvent::FromStandby(StreamMessage { stream, message })) => {
+                if brings_frames(&message) {
+                    self.members.touched(stream);
+                }
+                self.step(Input::FromStandby { stream, message });
+            }
+            Traffic::Relayed(RelayEvent::FromOwner(StreamMessage { stream, message })) => {
+                if releases(&message) {
+                    faults::point(Point::StandbyBeforeRelease);
+                }
+                if matches!(message, OwnerMessage::Want { .. }) {
+                    self.relay_send_at = None;
+                }
+                self.members.touched(stream);
+                self.step(Input::FromOwner { stream, message });
+                self.members.announce_commits(stream, &mut self.writer);
+            }
+            // Send the held message now, or `Writable` would fire on every iteration until it is sent.
+            Traffic::Relayed(RelayEvent::Writable) => self.relay_send_at = None,
+            Traffic::Relayed(RelayEvent::Ended) => {
+                let stood = matches!(self.relay.take(), Some(RelayEnd::Owner { stood: true, .. }));
+                self.step(Input::RelayEnded);
+                if let AssignedRole::Standby { epoch } = self.members.role
+                    && stood
+                    && faults::bug(Bug::SelfPromotion)
+                {
+                    self.step(Input::Assume(AssignedRole::Owner { epoch }));
+                }
+            }
+        }
+    }
+
+    /// Copies frames to the open taps.
+    fn copy_to_taps(&self, traffic: &Traffic) {
+        if let Traffic::Fed((stream, slot), FeedEvent::Frames { frames, .. }) = traffic
+            && let Some((connector, _)) = self.members.feed(*stream)
+        {
+            self.options.taps.publish(connector, frames, *slot == ConnectionSlot::LocalSecondary);
+        }
+    }
+}
+
+fn brings_frames(message: &StandbyMessage) -> bool {
+    use StandbyMessage::{Contents, Digests, Frames};
+    matches!(message, Frames { .. } | Digests { .. } | Contents { .. })
+}
+
+fn releases(message: &OwnerMessage) -> bool {
+    matches!(message, OwnerMessage::Merge { message: ToStandby::Ack(ack), .. } if !ack.resolved.is_empty())
+}

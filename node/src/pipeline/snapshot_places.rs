@@ -1,0 +1,93 @@
+//! Finds where the snapshots of a further connection belong among the frames of the owner's own. Pure.
+//!
+//! A snapshot belongs directly before the update that followed it on its connection. That is the next message that the own
+//! connection has too, unless it is of a kind that never changes: equal heartbeats arrive at unrelated times.
+
+use std::collections::HashMap;
+
+use twinfeed_dedup::{Fingerprint, FrameKind as Kind, MessageIdentity, Shape};
+
+use crate::model::{
+    frame::{Frame, FrameKind},
+    message_match::MessageMatch,
+};
+
+/// Why the snapshots have no place, at least so far.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Unplaced {
+    #[error("the connection delivered no message that matches twinfeed.snapshot.match")]
+    NoSnapshot,
+    #[error("too few updates followed on both connections")]
+    NoUpdates,
+    #[error("the update that followed a snapshot was sent more than once")]
+    Ambiguous,
+}
+
+/// Returns each snapshot of `further` with the position in `own` before which it belongs, in that order.
+pub(super) fn places(
+    further: &[Frame],
+    own: &[&Frame],
+    is_snapshot: &MessageMatch,
+    identity: &MessageIdentity,
+) -> Result<Vec<(usize, Frame)>, Unplaced> {
+    let fingerprint = |frame: &Frame| {
+        identity.of(if frame.kind == FrameKind::Text { Kind::Text } else { Kind::Binary }, &frame.payload)
+    };
+    let mut positions: HashMap<Fingerprint, Vec<usize>> = HashMap::new();
+    own.iter()
+        .enumerate()
+        .for_each(|(position, frame)| positions.entry(fingerprint(frame)).or_default().push(position));
+    let shared: Vec<Option<(Shape, Fingerprint)>> = further
+        .iter()
+        .map(|frame| Some((Shape::of(&frame.payload), fingerprint(frame))).filter(|(_, it)| positions.contains_key(it)))
+        .collect();
+    let is_update = |(shape, fingerprint): &(Shape, Fingerprint)| {
+        shared.iter().flatten().any(|other| other.0 == *shape && other.1 != *fingerprint)
+    };
+    let mut places = Vec::new();
+    for (index, snapshot) in further.iter().enumerate().filter(|(_, frame)| is_snapshot.is(&frame.payload)) {
+        let following: Vec<_> = shared[index + 1..].iter().flatten().copied().collect();
+        let update = following.iter().position(is_update).ok_or(Unplaced::NoUpdates)?;
+        let [mut position] = positions[&following[update].1][..] else { return Err(Unplaced::Ambiguous) };
+        // A message of a rare kind before it may be an update too, unless it recurs unchanged.
+        for (_, earlier) in following[..update].iter().rev() {
+            match positions[earlier][..] {
+                [only] if only + 1 == position => position = only,
+                [_] => return Err(Unplaced::NoUpdates),
+                _ => {}
+            }
+        }
+        places.push((position, snapshot.clone()));
+    }
+    places.sort_by_key(|(position, _)| *position);
+    if places.is_empty() { Err(Unplaced::NoSnapshot) } else { Ok(places) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn placed(further: &str, own: &str) -> Result<Vec<(usize, String)>, Unplaced> {
+        let frame = |text: &str| Frame { kind: FrameKind::Text, payload: text.to_owned().into(), received_at_ns: 0 };
+        let [further, own] = [further, own].map(|list| list.split(',').map(frame).collect::<Vec<_>>());
+        let is_snapshot = MessageMatch::parse("'book'").expect("valid");
+        let places = places(&further, &own.iter().collect::<Vec<_>>(), &is_snapshot, &MessageIdentity::Content)?;
+        Ok(places.into_iter().map(|(at, frame)| (at, String::from_utf8_lossy(&frame.payload).into_owned())).collect())
+    }
+
+    #[test]
+    fn a_snapshot_belongs_before_the_update_that_followed_it() {
+        let found = placed("hello,book a,beat,up 2,up 3,book b,own,up 4", "beat,up 1,up 2,up 3,up 4,beat");
+        assert_eq!(found, Ok(vec![(2, "book a".into()), (4, "book b".into())]));
+        assert_eq!(placed("book,delta,up 2,up 3", "up 1,delta,up 2,up 3"), Ok(vec![(1, "book".into())]));
+    }
+
+    #[test]
+    fn a_snapshot_is_not_placed_by_guessing() {
+        assert_eq!(placed("up 1,up 2", "up 1,up 2"), Err(Unplaced::NoSnapshot));
+        assert_eq!(placed("book,beat,beat", "beat,up 1"), Err(Unplaced::NoUpdates));
+        assert_eq!(placed("book,rare,up 2,up 3", "rare,up 1,up 2,up 3"), Err(Unplaced::NoUpdates));
+        assert_eq!(placed("book,up 3,up 4", "up 1,up 2"), Err(Unplaced::NoUpdates));
+        assert_eq!(placed("book,up 1,up 2", "up 1,up 1,up 2"), Err(Unplaced::Ambiguous));
+    }
+}

@@ -1,0 +1,162 @@
+//! Turns what two connections delivered into findings and keys. Pure.
+
+use super::{
+    Report, Verdict,
+    copies::{self, Agreement, Lists},
+    kinds::{ControlKinds, Message, PREAMBLE_MS},
+    observation::Observation,
+    refusals,
+};
+use crate::{
+    model::{
+        connector::Config,
+        feed_keys::{IGNORE_MATCH, PAYLOAD_COMPRESSION},
+        frame::FrameKind,
+        rule_keys::{PERMESSAGE_DEFLATE, SPLIT, SPLIT_FIELD},
+        spec::ConnectorSpec,
+        spec_keys::{DEDUP_FIELDS_EXCLUDE, DEDUP_FIELDS_INCLUDE, DEDUP_MODE, DEDUP_SEQUENCE_FIELD},
+    },
+    net::Redactor,
+};
+
+/// The first bytes of each compression format.
+const MAGIC: [(&[u8], &str); 5] = [
+    (b"\x1f\x8b", "gzip"),
+    (b"\x28\xb5\x2f\xfd", "zstd"),
+    (b"\x78\x9c", "zlib"),
+    (b"\x78\x01", "zlib"),
+    (b"\x78\xda", "zlib"),
+];
+const KINDS_SHOWN_MAX: usize = 8;
+
+/// Returns the key without which the messages cannot be read, if there is one.
+pub(super) fn framing(observed: &[Observation; 2]) -> Option<(&'static str, &'static str)> {
+    if observed[0].error.as_ref().is_some_and(|error| error.contains("permessage")) {
+        return Some((PERMESSAGE_DEFLATE, "true"));
+    }
+    let binary: Vec<_> = observed[0].first.iter().filter(|frame| frame.kind == FrameKind::Binary).collect();
+    let has_all =
+        |(magic, _): &&(&[u8], &str)| !binary.is_empty() && binary.iter().all(|it| it.payload.starts_with(magic));
+    MAGIC.iter().find(has_all).map(|(_, format)| (PAYLOAD_COMPRESSION, *format))
+}
+
+pub(super) fn analyse(spec: &ConnectorSpec, config: &Config, observed: &[Observation; 2], sent: &Redactor) -> Report {
+    let began_ms =
+        observed.each_ref().map(|seen| seen.first.first().map_or(0, |frame| frame.received_at_ns / 1_000_000));
+    let first: Vec<Message> = observed[0].first.iter().map(Message::of).collect();
+    let mut data: Lists = observed.each_ref().map(|seen| seen.last.iter().map(Message::of).collect());
+    let kinds = ControlKinds::of(&first, &data, began_ms);
+    for (messages, began_ms) in data.iter_mut().zip(began_ms) {
+        messages.retain(|message| kinds.is_data(message) && message.at_ms > began_ms + PREAMBLE_MS);
+    }
+    let mut report =
+        Report { verdict: Verdict::Redundant, summary: String::new(), findings: Vec::new(), keys: Config::new() };
+    report.describe_control(&kinds, config);
+    let found = copies::search(&data, &spec.identity, spec.feed.rules.messages.split.is_none());
+    let is_distributed = spec.feed.rules.messages.is_distributed;
+    if found.has_enough() {
+        report.describe_data(&data, &found, &observed[0]);
+        report.advise(&found, config, is_distributed);
+    } else {
+        (report.verdict, report.summary) = refusals::explain(observed, sent);
+    }
+    for (number, error) in (1..).zip(observed).filter_map(|(number, seen)| Some((number, seen.error.as_ref()?))) {
+        report.findings.push(("ended", format!("connection {number}: {error}")));
+    }
+    if report.verdict == Verdict::Redundant && observed.iter().any(|seen| seen.error.is_some()) {
+        report.summary.push_str(", but one ended early: the server may expect pings or answers (docs/feeds.md)");
+    }
+    report.findings.iter_mut().for_each(|(_, text)| *text = sent.redact(text));
+    report
+}
+
+impl Report {
+    fn describe_control(&mut self, kinds: &ControlKinds, config: &Config) {
+        let name = |kind: &str| if kind.is_empty() { "unnamed".to_owned() } else { kind.to_owned() };
+        let preamble =
+            kinds.preamble.iter().take(KINDS_SHOWN_MAX).map(|(kind, count)| format!("{count} of {}", name(kind)));
+        self.findings.push(("preamble", or_none(preamble.collect::<Vec<_>>().join("; "))));
+        let heartbeats: Vec<&str> = kinds.heartbeats.iter().take(KINDS_SHOWN_MAX).map(String::as_str).collect();
+        self.findings.push(("heartbeats", or_none(heartbeats.join("; "))));
+        if !heartbeats.is_empty() {
+            let all: Vec<&str> = config.get(IGNORE_MATCH).map(String::as_str).into_iter().chain(heartbeats).collect();
+            self.keys.insert(IGNORE_MATCH.to_owned(), all.join(" || "));
+        }
+    }
+
+    fn describe_data(&mut self, data: &Lists, found: &Agreement, first: &Observation) {
+        let times = first
+            .first
+            .first()
+            .zip(first.last.back())
+            .map(|(first, last)| last.received_at_ns.saturating_sub(first.received_at_ns));
+        let rate = first.messages as f64 * 1e9 / times.unwrap_or(0).max(1) as f64;
+        self.findings.push(("rate", format!("{rate:.1} messages a second")));
+        self.findings
+            .push(("copies", format!("{} of {} messages arrived on both connections", found.matched, found.compared)));
+        if found.holds() {
+            self.findings.push(("skew", format!("{} ms", found.skew_ms)));
+        }
+        let batching = found.split.as_deref().map(|list| match list {
+            "" => "each message is a list, packed differently on each connection".to_owned(),
+            list => format!("the list at {list} is packed differently on each connection"),
+        });
+        self.findings.push(("batching", or_none(batching.unwrap_or_default())));
+        self.findings.push(("fields that differ", or_none(found.excluded.join(", "))));
+        let mut counters = match &found.split {
+            Some(list) => copies::counters(&copies::split(&data[0], list)),
+            None => copies::counters(&data[0]),
+        };
+        counters.retain(|pointer| found.holds() && !found.excluded.contains(pointer));
+        let hint =
+            format!("; if one never skips, {DEDUP_MODE}=sequence with {DEDUP_SEQUENCE_FIELD} reports missing messages");
+        self.findings.push((
+            "sequence numbers",
+            if counters.is_empty() { or_none(String::new()) } else { counters.join(", ") + &hint },
+        ));
+    }
+
+    fn advise(&mut self, found: &Agreement, config: &Config, is_distributed: bool) {
+        let value = |key| config.get(key).map(|value| value.trim());
+        let takes_fields = matches!(value(DEDUP_MODE), None | Some("content" | "fields" | "distinct"))
+            && value(DEDUP_FIELDS_INCLUDE).is_none();
+        (self.verdict, self.summary) = match (found.holds(), is_distributed) {
+            (false, true) => (Verdict::Redundant, "each connection delivers its own share of the messages".into()),
+            (true, true) => (
+                Verdict::Differs,
+                format!("both connections deliver the same messages, which {DEDUP_MODE}=none would write twice"),
+            ),
+            (true, false) if found.excluded.is_empty() || takes_fields => {
+                (Verdict::Redundant, "both connections deliver the same messages".into())
+            }
+            (true, false) => (
+                Verdict::Differs,
+                format!("the messages differ under the configured {DEDUP_MODE}; probe without the twinfeed.dedup keys"),
+            ),
+            (false, false) => {
+                let remedy = format!("If the server sends each message to only one connection, set {DEDUP_MODE}=none");
+                (Verdict::Differs, format!("no keys were found under which the connections agree. {remedy}"))
+            }
+        };
+        if self.verdict != Verdict::Redundant || is_distributed {
+            return;
+        }
+        let mut set = |key: &str, value: &str| drop(self.keys.insert(key.to_owned(), value.to_owned()));
+        if let Some(list) = &found.split {
+            set(SPLIT, "true");
+            Some(list).filter(|list| !list.is_empty()).into_iter().for_each(|list| set(SPLIT_FIELD, list));
+        }
+        if !found.excluded.is_empty() {
+            set(DEDUP_MODE, value(DEDUP_MODE).filter(|mode| *mode == "distinct").unwrap_or("fields"));
+            set(DEDUP_FIELDS_EXCLUDE, &found.excluded.join(","));
+        }
+    }
+}
+
+fn or_none(text: String) -> String {
+    if text.is_empty() { "none seen".to_owned() } else { text }
+}
+
+#[cfg(test)]
+#[path = "analysis_test.rs"]
+mod tests;

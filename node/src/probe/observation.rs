@@ -1,0 +1,85 @@
+//! Reads a feed on two connections for some seconds, and keeps a bounded part of what each delivers.
+
+use std::{collections::VecDeque, time::Duration};
+
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::{
+    feed::{self, DialOptions, Session, Subscription},
+    model::{
+        frame::{FeedEvent, Frame},
+        spec::FeedSpec,
+    },
+    net::Redactor,
+};
+
+/// The second connection starts this much later, so that what belongs to a connection's start or counts from it differs.
+const STAGGER: Duration = Duration::from_millis(1_100);
+/// The first frames are kept for the preamble, and the last for the comparison.
+const FIRST_FRAMES: usize = 64;
+const LAST_FRAMES: usize = 10_000;
+const BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// What one connection delivered.
+#[derive(Debug, Default)]
+pub(super) struct Observation {
+    pub(super) is_opened: bool,
+    /// Why it failed or ended early.
+    pub(super) error: Option<String>,
+    pub(super) first: Vec<Frame>,
+    pub(super) last: VecDeque<Frame>,
+    pub(super) messages: u64,
+    /// What it sent, and the server may quote.
+    pub(super) sent: Redactor,
+    bytes: [usize; 2],
+}
+
+impl Observation {
+    pub(super) fn push(&mut self, frame: Frame) {
+        self.messages += 1;
+        if self.first.len() < FIRST_FRAMES && self.bytes[0] < BYTES_MAX {
+            self.bytes[0] += frame.payload.len();
+            self.first.push(frame.clone());
+        }
+        while self.last.len() >= LAST_FRAMES || self.bytes[1] > BYTES_MAX {
+            self.bytes[1] -= self.last.pop_front().map_or(self.bytes[1], |oldest| oldest.payload.len());
+        }
+        self.bytes[1] += frame.payload.len();
+        self.last.push_back(frame);
+    }
+}
+
+pub(super) async fn observe(spec: &FeedSpec, dial: &DialOptions, duration: Duration) -> [Observation; 2] {
+    let mut spec = FeedSpec { reconnect_enabled: false, ..spec.clone() };
+    // A replay would be mistaken for the feed's rate, and an answer could make the server drop a message for good.
+    spec.rules.cursor.iter_mut().for_each(|cursor| cursor.initial = None);
+    spec.keep_alive.reply.take_if(|_| spec.rules.messages.is_distributed || spec.rules.messages.keeps_answered);
+    let (first, until) = (Subscription::new(spec, false, dial.clone()), Instant::now() + STAGGER + duration);
+    let second = first.other_subscription();
+    let later = async {
+        sleep(STAGGER).await;
+        read(second, until).await
+    };
+    tokio::join!(read(first, until), later).into()
+}
+
+async fn read(subscription: Subscription, until: Instant) -> Observation {
+    let (out, mut events) = feed::inbox(&subscription.spec);
+    let (session, handle) = Session::new(subscription, out);
+    let sent = session.sent();
+    let collecting = async {
+        let mut seen = Observation::default();
+        while let Ok(Some(event)) = timeout_at(until, events.recv()).await {
+            match event {
+                FeedEvent::Opened { .. } => seen.is_opened = true,
+                FeedEvent::Frames { frames, .. } => frames.into_iter().for_each(|frame| seen.push(frame)),
+                FeedEvent::Closed { .. } | FeedEvent::ConnectFailed { .. } | FeedEvent::GaveUp { .. } => {}
+            }
+        }
+        seen.error = Some(handle.status().borrow().last_error.clone()).filter(|error| !error.is_empty());
+        handle.stop().await;
+        seen.sent = sent.borrow().clone();
+        seen
+    };
+    tokio::join!(session.run(), collecting).1
+}

@@ -1,0 +1,53 @@
+//! What a stream adds for feeds whose connections are not plain windows on the live messages
+//! ([`twinfeed_dedup::Delivery`]): a takeover that resumes from the topic, and the commits that answers wait for.
+
+use twinfeed_dedup::{Delivery, Merge, RecordId, ToStandby};
+
+use super::{WriterStream, payload::INSPECTOR, phase::StreamPhase, takeover::TopicReading};
+use crate::{Epoch, gaps::coverage::Gap, io::Now, owner::StreamOwner, relay::OwnerMessage};
+
+impl WriterStream {
+    pub(super) fn is_replayed(&self) -> bool {
+        matches!(self.settings.merge.delivery, Delivery::Replayed(_))
+    }
+
+    /// Makes the stream a live owner that reads again from the end of the topic, instead of using the frames that it holds.
+    /// `gap` is reported only if the feed does not replay from there.
+    pub(super) fn resume(&mut self, epoch: Epoch, reading: TopicReading, gap: Gap, now: Now) {
+        let TopicReading { found, tail_records } = reading;
+        let mut merge = Merge::resume(self.settings.merge.clone(), epoch.0, found.tail);
+        merge.inspect(INSPECTOR);
+        let mut owner = StreamOwner::new(epoch, &self.settings, merge, found.offsets, found.payload_bytes_max);
+        (owner.unproven, self.numbers) = (Some(gap), None);
+        self.must_resume = self.numbering.live().is_some();
+        self.numbering.closed();
+        self.account.live(epoch, tail_records, 0, now);
+        self.phase = StreamPhase::Owner(Box::new(owner));
+    }
+
+    /// Notes the frames of this standby that the owner reports as committed.
+    pub(super) fn note_acknowledged(&mut self, message: &OwnerMessage) {
+        if let (
+            Delivery::Distributed,
+            StreamPhase::Standby(standby),
+            OwnerMessage::Merge { message: ToStandby::Ack(ack), .. },
+        ) = (&self.settings.merge.delivery, &self.phase, message)
+        {
+            let written = ack.resolved.iter().filter(|resolved| resolved.record != RecordId::UNKNOWN);
+            let frames = written.filter_map(|resolved| {
+                standby
+                    .retention
+                    .retained_from(resolved.subscription, resolved.index)
+                    .next()
+                    .filter(|it| it.index == resolved.index)
+            });
+            self.committed_ns.extend(frames.map(|frame| frame.payload.received_at_ns));
+        }
+    }
+
+    pub(crate) fn take_committed(&mut self) -> Vec<u64> {
+        let mut committed_ns = std::mem::take(&mut self.committed_ns);
+        committed_ns.extend(self.owner().into_iter().flat_map(StreamOwner::take_committed));
+        committed_ns
+    }
+}
