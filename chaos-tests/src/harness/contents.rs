@@ -59,6 +59,29 @@ pub fn contents(
     Ok(contents)
 }
 
+/// A record as a consumer sees it.
+#[derive(Debug, Clone)]
+pub struct StoredRecord {
+    pub value: Vec<u8>,
+    pub headers: Vec<(String, Vec<u8>)>,
+}
+
+/// Returns the committed records in partition 0 of a topic, up to its current end.
+pub fn records(bootstrap: &str, topic: &str) -> Result<Vec<StoredRecord>> {
+    let consumer = reader(bootstrap, [&topic.to_owned()], Offset::Beginning)?;
+    let (end, began, mut records) = (consumer.fetch_watermarks(topic, 0, QUIET[1])?.1, Instant::now(), Vec::new());
+    // A transaction marker takes the last offset.
+    while !matches!(consumer.position()?.elements()[0].offset(), Offset::Offset(next) if next + 1 >= end) && end > 0 {
+        anyhow::ensure!(began.elapsed() < QUIET[1], "the end of {topic} was not reached");
+        let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) else { continue };
+        let headers = message.headers().into_iter().flat_map(rdkafka::message::Headers::iter);
+        let headers =
+            headers.map(|header| (header.key.to_owned(), header.value.unwrap_or_default().to_vec())).collect();
+        records.push(StoredRecord { value: message.payload().unwrap_or_default().to_vec(), headers });
+    }
+    Ok(records)
+}
+
 /// Creates a consumer of partition 0 of these topics.
 pub(super) fn reader<'a>(
     bootstrap: &str,

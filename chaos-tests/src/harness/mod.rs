@@ -33,7 +33,7 @@ pub use admin::{Admin, ClusterEvent};
 pub use bad_clients::{BadClients, ClientBehaviour};
 pub use cluster::{Cluster, ClusterOptions, Node, RAFT_TIMEOUTS};
 pub use consumer::{ConsumerMeasurements, LiveConsumer};
-pub use contents::{Content, Streams, contents};
+pub use contents::{Content, StoredRecord, Streams, contents, records};
 pub use disk::Disk;
 pub use faults::{ArmedFailpoint, FailpointAction, build_faulty_node};
 pub use history::Recorder;

@@ -3,8 +3,8 @@
 
 use std::{
     fs,
-    io::{Read as _, Write as _},
-    net::{IpAddr, Ipv4Addr, TcpStream},
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream},
     os::unix::process::ExitStatusExt as _,
     path::Path,
     process::Command,
@@ -56,8 +56,24 @@ fn collect(path: &Path, found: &mut Vec<(String, Vec<u8>)>) {
     }
 }
 
+/// Starts a server that in turn quotes the request in an error, returns a token in the wrong member, and returns a token.
+fn token_server() -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for (number, mut stream) in listener.incoming().flatten().enumerate() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+            let quoted = lines.filter(|line| line.contains(CANARY)).collect::<Vec<_>>().join(" ");
+            let token = |member| format!(r#"{{"{member}":"{}"}}"#, secret("fetched"));
+            let (status, body) = [(403, quoted), (200, token("other")), (200, token("ticket"))][number % 3].clone();
+            let _ = write!(stream, "HTTP/1.1 {status} x\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        }
+    });
+    address
+}
+
 /// Returns connectors with a secret in every setting that can hold one.
-fn connectors(feed: &Feed) -> [(&'static str, Vec<(&'static str, String)>); 2] {
+fn connectors(feed: &Feed) -> [(&'static str, Vec<(&'static str, String)>); 3] {
     let url = feed.url("a");
     let (user, password, token) = (secret("user"), secret("password"), secret("query"));
     let messages = format!(
@@ -78,7 +94,22 @@ fn connectors(feed: &Feed) -> [(&'static str, Vec<(&'static str, String)>); 2] {
         ("websocket.auth.token", secret("bearer")),
         ("twinfeed.websocket.ping.message", format!(r#"{{"op":"auth","secret":"{}"}}"#, secret("ping"))),
     ];
-    [("prices", plain), ("nobody", unreachable)]
+    let signed = vec![
+        ("websocket.url", format!("{url}?ticket=${{var:ticket}}")),
+        ("kafka.topic", "t-canary-3".to_owned()),
+        ("websocket.reconnect.interval.ms", "500".to_owned()),
+        ("twinfeed.vars.sign.type", "hmac".to_owned()),
+        ("twinfeed.vars.sign.key", secret("signing")),
+        ("twinfeed.vars.sign.message", "${time:ms}".to_owned()),
+        ("twinfeed.vars.ticket.type", "http".to_owned()),
+        ("twinfeed.vars.ticket.url", format!("http://{}/?key={}", token_server(), secret("call"))),
+        (
+            "twinfeed.vars.ticket.headers",
+            format!(r#"{{"X-Api-Key":"{}","X-Sign":"${{var:sign}}"}}"#, secret("callheader")),
+        ),
+        ("twinfeed.vars.ticket.pointer", "/ticket".to_owned()),
+    ];
+    [("prices", plain), ("nobody", unreachable), ("signed", signed)]
 }
 
 #[test]
@@ -96,6 +127,7 @@ fn no_secret_comes_out_of_a_cluster() {
         cluster.admin.create(name, &config).unwrap();
     }
     cluster.wait_redundant("prices").unwrap();
+    cluster.wait_redundant("signed").unwrap();
     for n in 0..CHANGES {
         cluster.admin.configure("nobody", &[("websocket.auth.token", secret(&format!("bearer{n}")))]).unwrap();
     }
@@ -111,6 +143,7 @@ fn no_secret_comes_out_of_a_cluster() {
         for arguments in [
             ["connector", "describe", "prices"].as_slice(),
             &["connector", "get", "nobody", "-o", "json"],
+            &["connector", "describe", "signed"],
             &["connector", "compare", "prices"],
             &["events", "--last", "1000", "--audit", "-o", "jsonl"],
             &["events", "--last", "1000"],

@@ -85,6 +85,9 @@ class Venue:
     name = ""
     # The environment variables that the recipe refers to, with the values that the venue accepts.
     secrets = {}
+    # The path and the subscription messages that a newcomer would try, and whether that needs a login.
+    probe = {}
+    needs_login = False
     # Whether the server accepts permessage-deflate.
     compresses = False
     events_per_second = 20

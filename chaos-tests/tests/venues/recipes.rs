@@ -1,0 +1,64 @@
+//! Every recipe through the loss of each connection, an announced disconnect, and the loss of its owner.
+
+use std::collections::BTreeSet;
+
+use twinfeed_chaos::harness::wait_for;
+
+use crate::venues::{RECIPES, STEP_MAX, Venues};
+
+#[test]
+#[ignore = "runs in `./dev test ci`"]
+fn every_recipe_stays_exact_through_cut_connections_announced_disconnects_and_a_killed_owner() {
+    let (mut cluster, venues) = Venues::start();
+    let names: Vec<String> = venues.all.keys().cloned().collect();
+    let files = std::fs::read_dir(RECIPES).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+    assert_eq!(files.collect::<BTreeSet<_>>(), names.iter().map(|name| format!("{name}.json")).collect());
+    names.iter().for_each(|name| venues.create(name, venues.recipe(name)));
+    each(&venues, |name| {
+        wait_for(&format!("two subscribers of {name}"), STEP_MAX, || {
+            (venues.control(name, "state").subscribed.len() == 2).then_some(())
+        })
+        .unwrap_or_else(|error| panic!("{error}: {:?}\n{}", venues.control(name, "state"), venues.describe(name)));
+        venues.control(name, "start");
+        venues.wait_redundant(name, &[]);
+        for _ in 0..2 {
+            let oldest = venues.control(name, "state").subscribed[0];
+            venues.control(name, "cut");
+            venues.wait_redundant(name, &[oldest]);
+        }
+        let before = venues.control(name, "announce");
+        if before.announced {
+            venues.wait_redundant(name, &before.subscribed);
+            let renewed =
+                venues.events(name, "subscription.").into_iter().filter(|it| it.contains("announced a disconnect"));
+            assert_eq!(
+                renewed.count(),
+                2,
+                "{name} must renew before the server closes
+{}",
+                venues.describe(name)
+            );
+        }
+    });
+    let mut owners: BTreeSet<&String> = names.iter().collect();
+    while let Some(name) = owners.first() {
+        let owner_of = |name: &str| venues.admin.connector(name).unwrap().status.unwrap().owner;
+        let owner = owner_of(name);
+        owners.retain(|name| owner_of(name) != owner);
+        cluster.kill(&owner).unwrap();
+        each(&venues, |name| venues.wait_redundant(name, &[]));
+        cluster.start_node(&owner).unwrap();
+        cluster.wait_settled().unwrap();
+        each(&venues, |name| venues.wait_redundant(name, &[]));
+    }
+    each(&venues, |name| {
+        let faults = venues.faults(name);
+        assert!(faults.is_empty(), "{}\n{}", faults.join("\n"), venues.describe(name));
+        println!("{name}: {} events", venues.control(name, "state").events);
+    });
+}
+
+/// Runs a step for all venues side by side.
+fn each(venues: &Venues, step: impl Fn(&str) + Sync) {
+    std::thread::scope(|scope| venues.all.keys().for_each(|name| drop(scope.spawn(|| step(name)))));
+}

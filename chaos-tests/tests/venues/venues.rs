@@ -1,0 +1,200 @@
+//! A cluster and the imitated venues that it reads.
+
+use std::{
+    collections::BTreeMap,
+    process::Command,
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
+
+use serde::Deserialize;
+use serde_json::Value;
+use twinfeed_chaos::{
+    broker::Broker,
+    cache,
+    harness::{Admin, Cluster, ClusterOptions, Process, StoredRecord, http, records, sleep_for, wait_for},
+};
+
+const SERVERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/venues/servers");
+pub(crate) const RECIPES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/examples/feeds");
+pub(crate) const STEP_MAX: Duration = Duration::from_secs(90);
+const POLL: Duration = Duration::from_millis(200);
+
+/// The venue whose events go to one connection each, and so have no common order.
+const DISTRIBUTED: &str = "slack";
+
+pub(crate) type Config = BTreeMap<String, String>;
+
+#[derive(Deserialize)]
+pub(crate) struct Venue {
+    port: u16,
+    /// The path and the messages that a newcomer would try.
+    pub(crate) probe: Value,
+    pub(crate) needs_login: bool,
+}
+
+#[derive(Deserialize)]
+struct Started {
+    venues: BTreeMap<String, Venue>,
+    secrets: Config,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct VenueState {
+    pub(crate) events: i64,
+    /// The numbers of the subscribed connections.
+    pub(crate) subscribed: Vec<u64>,
+    pub(crate) refusals: Vec<String>,
+    #[serde(default)]
+    pub(crate) announced: bool,
+    #[serde(default)]
+    found: Vec<Vec<i64>>,
+}
+
+pub(crate) struct Venues {
+    pub(crate) admin: Admin,
+    pub(crate) all: BTreeMap<String, Venue>,
+    /// Distinguishes this cluster's topics in the shared broker.
+    suffix: String,
+    _servers: (Process, tempfile::TempDir),
+}
+
+impl Venues {
+    pub(crate) fn start() -> (Cluster, Self) {
+        static CLUSTERS: AtomicUsize = AtomicUsize::new(0);
+        // Change the name whenever requirements.txt changes.
+        let libraries = cache::filled("venues-python-1", |directory| {
+            let mut pip = Command::new("python3");
+            pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory);
+            cache::run(pip.args(["--requirement", &format!("{SERVERS}/requirements.txt")]))
+        });
+        let (directory, mut python) = (tempfile::tempdir().unwrap(), Command::new("python3"));
+        python.args(["-B", &format!("{SERVERS}/main.py")]).env("PYTHONPATH", libraries.unwrap());
+        let mut servers = Process::start("venues", directory.path(), &mut python).unwrap();
+        let Started { venues, secrets } = serde_json::from_str(&servers.stdout_line("").unwrap()).unwrap();
+        let options = ClusterOptions {
+            environment: secrets.into_iter().collect(),
+            ..ClusterOptions::new(Broker::shared().bootstrap())
+        };
+        let suffix = format!("-{}-{}", std::process::id(), CLUSTERS.fetch_add(1, Ordering::Relaxed));
+        let cluster = Cluster::start(options).unwrap();
+        let admin = Admin::new(cluster.nodes.iter().map(|node| node.admin.clone()).collect()).unwrap();
+        (cluster, Self { admin, all: venues, suffix, _servers: (servers, directory) })
+    }
+
+    pub(crate) fn address(&self, name: &str) -> String {
+        format!("127.0.0.1:{}", self.all[name].port)
+    }
+
+    pub(crate) fn topic(&self, name: &str) -> String {
+        format!("{name}{}", self.suffix)
+    }
+
+    /// Returns a recipe with the imitation in place of every host.
+    pub(crate) fn recipe(&self, name: &str) -> Config {
+        let recipe: Value = serde_json::from_slice(&std::fs::read(format!("{RECIPES}/{name}.json")).unwrap()).unwrap();
+        let mut config: Config = serde_json::from_value(recipe["config"].clone()).unwrap();
+        for (_, url) in config.iter_mut().filter(|(key, _)| key.ends_with(".url")) {
+            if let Some((scheme, rest)) = url.split_once("s://") {
+                *url = format!(
+                    "{scheme}://{}{}",
+                    self.address(name),
+                    &rest[rest.find(['/', '?']).unwrap_or(rest.len())..]
+                );
+            }
+        }
+        config
+    }
+
+    pub(crate) fn create(&self, name: &str, mut config: Config) {
+        config.insert("kafka.topic".to_owned(), self.topic(name));
+        config.entry("websocket.reconnect.interval.ms".to_owned()).or_insert("500".to_owned());
+        config.entry("websocket.reconnect.backoff.max.ms".to_owned()).or_insert("2000".to_owned());
+        let config: Vec<(&str, String)> = config.iter().map(|(key, value)| (key.as_str(), value.clone())).collect();
+        self.admin.create(name, &config).unwrap();
+    }
+
+    pub(crate) fn control(&self, name: &str, command: &str) -> VenueState {
+        self.post(name, command, "{}")
+    }
+
+    fn post(&self, name: &str, command: &str, body: &str) -> VenueState {
+        let path = format!("/control/{command}");
+        let request = http::Request { method: "POST", body: Some(body.to_owned()), ..http::Request::get(&path) };
+        let answer = http::send(&self.address(name), &request).unwrap();
+        serde_json::from_value(answer.body.clone()).unwrap_or_else(|_| panic!("{name} {command}: {}", answer.body))
+    }
+
+    /// Waits until the venue has two subscribers, none of them among `gone`, and the stream is redundant on them.
+    pub(crate) fn wait_redundant(&self, name: &str, gone: &[u64]) {
+        let is_redundant = || {
+            let subscribed = self.control(name, "state").subscribed;
+            let status = self.admin.connector(name).ok().filter(Cluster::shows_redundant)?.status?;
+            let is_current = status.subscriptions.len() == 2 && status.subscriptions.iter().all(|it| it.connected);
+            Some(subscribed).filter(|now| is_current && now.len() == 2 && now.iter().all(|it| !gone.contains(it)))
+        };
+        // The status lags behind the connections, so it must hold for the same ones twice.
+        let found = wait_for(&format!("{name} to be redundant"), STEP_MAX, || {
+            let before = is_redundant();
+            sleep_for(if before.is_some() { 5 * POLL } else { POLL });
+            before.filter(|before| is_redundant().as_ref() == Some(before))
+        });
+        found.unwrap_or_else(|error| panic!("{error}: {:?}\n{}", self.control(name, "state"), self.describe(name)));
+    }
+
+    /// Waits until the venue has had `more` further events.
+    pub(crate) fn wait_events(&self, name: &str, more: i64) {
+        let until = self.control(name, "state").events + more;
+        wait_for("events", STEP_MAX, || {
+            sleep_for(POLL);
+            (self.control(name, "state").events >= until).then_some(())
+        })
+        .unwrap();
+    }
+
+    /// Stops the venue's events, and returns their number and the topic's records once it has the last one.
+    pub(crate) fn finish(&self, name: &str) -> (i64, Vec<(StoredRecord, Vec<i64>)>) {
+        let (events, mut read) = (self.control(name, "stop").events, Vec::new());
+        let is_complete = |read: &[(StoredRecord, Vec<i64>)]| {
+            read.iter().flat_map(|it| &it.1).collect::<std::collections::BTreeSet<_>>().len() as i64 >= events
+        };
+        // A missing event is reported by the caller.
+        let _ = wait_for("the last event", Duration::from_secs(10), || {
+            let stored = records(Broker::shared().bootstrap(), &self.topic(name)).ok()?;
+            let hex = |record: &StoredRecord| record.value.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+            let found = self.post(name, "events", &Value::from_iter(stored.iter().map(hex)).to_string()).found;
+            read = stored.into_iter().zip(found).collect();
+            is_complete(&read).then_some(())
+        });
+        (events, read)
+    }
+
+    /// Returns what is wrong with a finished stream: events that are not there once and in order, gaps, and broken rules.
+    pub(crate) fn faults(&self, name: &str) -> Vec<String> {
+        let (events, records) = self.finish(name);
+        let mut found: Vec<i64> = records.into_iter().flat_map(|(_, events)| events).collect();
+        if name == DISTRIBUTED {
+            found.sort_unstable();
+        }
+        let wrong = (0..events.max(found.len() as i64)).find(|n| found.get(*n as usize) != Some(n));
+        let near = |n: i64| &found[(n as usize).min(found.len())..found.len().min(n as usize + 5)];
+        let mut faults =
+            Vec::from_iter(wrong.map(|n| format!("of {events} events, the topic has {:?} from position {n}", near(n))));
+        faults.extend(self.events(name, "gap").into_iter().chain(self.control(name, "state").refusals));
+        faults.into_iter().map(|fault| format!("{name}: {fault}")).collect()
+    }
+
+    /// Returns the connector's events whose kind begins with `kind`.
+    pub(crate) fn events(&self, name: &str, kind: &str) -> Vec<String> {
+        let events = self.admin.events().unwrap().into_iter();
+        events
+            .filter(|event| event.connector == name && event.kind.starts_with(kind))
+            .map(|event| event.to_string())
+            .collect()
+    }
+
+    pub(crate) fn describe(&self, name: &str) -> String {
+        let status = self.admin.connector(name).ok().and_then(|connector| connector.status).unwrap_or_default();
+        format!("{}\n{}", status.message, self.events(name, "").join("\n"))
+    }
+}
