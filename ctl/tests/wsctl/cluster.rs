@@ -18,6 +18,7 @@ use tonic_types::{ErrorDetails, StatusExt};
 use twinfeed_proto::admin::{
     cluster_service_server::{ClusterService, ClusterServiceServer},
     connector_service_server::{ConnectorService, ConnectorServiceServer},
+    feed_service_server::{FeedService, FeedServiceServer},
     *,
 };
 
@@ -64,6 +65,7 @@ impl Cluster {
                 bound.send(listener.local_addr().expect("bound")).expect("the test waits");
                 let serve = Server::builder()
                     .add_service(ConnectorServiceServer::new(fake.clone()))
+                    .add_service(FeedServiceServer::new(fake.clone()))
                     .add_service(ClusterServiceServer::new(fake))
                     .serve_with_incoming(TcpListenerStream::new(listener));
                 tokio::select! {
@@ -483,5 +485,13 @@ impl ClusterService for Fake {
         let plugins =
             vec![plugin("a.Source", "source", vec![key]), plugin("a.Mask$Value", "transformation", Vec::new())];
         answer(ListPluginsResponse { plugins })
+    }
+}
+
+#[tonic::async_trait]
+impl FeedService for Fake {
+    async fn probe_feed(&self, _: Request<ProbeFeedRequest>) -> Answer<ProbeFeedResponse> {
+        drop(self.enter("probe", "")?);
+        answer(ProbeFeedResponse::default())
     }
 }

@@ -11,6 +11,7 @@ const CALLS: &[&str] = &[
     "status",
     "top",
     "connector create btc --url wss://a/ws --topic t",
+    "connector probe wss://a/ws",
     "connector ls",
     "connector get btc",
     "connector describe btc",
