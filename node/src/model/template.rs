@@ -139,10 +139,11 @@ pub(super) fn is_computed(inside: &str) -> bool {
 fn computed_spans(text: &str) -> impl Iterator<Item = Range<usize>> {
     let mut end = 0;
     text.match_indices("${").filter_map(move |(start, _)| {
-        (start >= end && is_computed(&text[start + 2..])).then(|| {
-            end = text[start..].find('}').map_or(text.len(), |length| start + length + 1);
-            start..end
-        })
+        if start < end || !is_computed(&text[start + 2..]) {
+            return None;
+        }
+        end = text[start..].find('}').map_or(text.len(), |length| start + length + 1);
+        Some(start..end)
     })
 }
 
