@@ -28,7 +28,7 @@ pub(crate) type Config = BTreeMap<String, String>;
 #[derive(Deserialize)]
 pub(crate) struct Venue {
     port: u16,
-    /// The path and the messages that a newcomer would try.
+    /// The path and the messages that a new user would try.
     pub(crate) probe: Value,
     pub(crate) needs_login: bool,
 }

@@ -85,7 +85,7 @@ class Venue:
     name = ""
     # The environment variables that the recipe refers to, with the values that the venue accepts.
     secrets = {}
-    # The path and the subscription messages that a newcomer would try, and whether that needs a login.
+    # The path and the subscription messages that a new user would try, and whether that needs a login.
     probe = {}
     needs_login = False
     # Whether the server accepts permessage-deflate.
