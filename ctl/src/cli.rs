@@ -6,13 +6,15 @@ use std::{path::PathBuf, time::Duration};
 use clap::{Args, Parser, Subcommand};
 
 use crate::{
-    commands::{apply, check, cluster, connector, context, drill, events, node, plugin, shell, token, top, wait},
+    commands::{
+        apply, check, cluster, connector, context, drill, events, node, plugin, shell, token, top, version, wait,
+    },
     output::Format,
 };
 
 /// Manage a Twinfeed cluster through its admin API
 #[derive(Debug, Parser)]
-#[command(name = "wsctl", version, propagate_version = true, disable_help_subcommand = true)]
+#[command(name = "wsctl", version, long_version = version::LONG_VERSION.as_str(), propagate_version = true, disable_help_subcommand = true)]
 #[command(after_help = "Exit codes: wsctl help exit-codes")]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -87,7 +89,7 @@ pub(crate) enum Command {
     /// Show events such as takeovers, reconnects, gaps and leader changes; docs/operations.md explains each
     #[command(after_help = events::EXAMPLES)]
     Events(events::Arguments),
-    /// Wait until a connector reaches a state (exit 8 on timeout)
+    /// Wait until a connector reaches a state, or until the cluster can lose a node (exit 8 on timeout)
     #[command(after_help = wait::EXAMPLES)]
     Wait(wait::Arguments),
     /// Run a Nagios-compatible health check (exit 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN)
@@ -122,6 +124,9 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
     },
+    /// Show the release, the commit and the supported cluster versions of this program
+    #[command(after_help = "Examples:\n  wsctl version\n  wsctl version -o json")]
+    Version,
     /// List resources in kubectl style: `get connectors`, `get nodes`
     #[command(hide = true)]
     Get {

@@ -74,6 +74,11 @@ impl Invocation {
         self.changing(MOVE_DEADLINE, check)
     }
 
+    /// Returns the call options for a long operation that the user can repeat without a request ID.
+    pub(crate) fn repeatable(&self) -> Call {
+        Call { deadline: self.wait_timeout(), change: None }
+    }
+
     /// Returns the timeout of a wait.
     pub(crate) fn wait_timeout(&self) -> Duration {
         self.timeout.unwrap_or(MOVE_DEADLINE)

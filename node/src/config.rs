@@ -190,13 +190,14 @@ pub struct Feeds {
     pub plain: bool,
 }
 
-/// Limits on secret references, and the storage encryption key.
+/// Limits on secret references, and the keys that encrypt the store and backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Secrets {
     pub env_prefix: String,
     pub file_root: PathBuf,
     /// Empty if unset. A reference is not resolved yet.
     pub store_key: Secret,
+    pub backup_key: Secret,
 }
 
 /// Node-wide limits.
@@ -206,6 +207,7 @@ pub struct Limits {
     pub admin_message_bytes_max: usize,
     pub http_connections_max: usize,
     pub shutdown_grace: Duration,
+    pub rollout_wait: Duration,
 }
 
 /// A loaded configuration and its warnings.
@@ -361,6 +363,7 @@ fn build(checker: &mut Checker<'_>) -> NodeConfig {
             env_prefix: checker.text("secrets.env_prefix"),
             file_root: PathBuf::from(checker.text("secrets.file_root")),
             store_key: secret(checker, "secrets.store_key"),
+            backup_key: secret(checker, "secrets.backup_key"),
         },
         log: logging::Options {
             filter: checker.text("log.filter"),
@@ -377,6 +380,7 @@ fn build(checker: &mut Checker<'_>) -> NodeConfig {
             admin_message_bytes_max: bytes(checker.number("limits.admin_message_bytes_max")),
             http_connections_max: bytes(checker.number("limits.http_connections_max")),
             shutdown_grace: checker.duration("limits.shutdown_grace"),
+            rollout_wait: checker.duration("limits.rollout_wait"),
         },
     }
 }

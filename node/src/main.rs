@@ -1,17 +1,19 @@
 //! The `twinfeed` binary: parses the arguments, then runs a node or one of the tools.
 
-use std::process::ExitCode;
+use std::{process::ExitCode, sync::LazyLock};
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 use twinfeed_node::{config, healthcheck, node, tools};
 
 /// The C library's allocator would keep hundreds of megabytes of unused memory after a burst (docs/adr/0029).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+static LONG_VERSION: LazyLock<String> = LazyLock::new(|| twinfeed_proto::long_version(option_env!("TWINFEED_COMMIT")));
+
 /// Stream WebSocket feeds into Kafka, reading each twice and writing each message once
 #[derive(Debug, Parser)]
-#[command(name = "twinfeed", version, propagate_version = true)]
+#[command(name = "twinfeed", version, long_version = LONG_VERSION.as_str(), propagate_version = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -33,12 +35,18 @@ enum Command {
     Feed(Box<tools::feed::Args>),
     /// Read a topic independently and report lost, duplicated or reordered messages
     Verify(tools::verify::Args),
+    /// Check that two topics received the same records, such as Kafka Connect's and Twinfeed's
+    Compare(tools::compare::Args),
     /// Create and renew a CA and certificates, for a cluster without an existing CA
     #[command(subcommand)]
     Tls(tools::tls::Command),
     /// Check, print or document the node's configuration
     #[command(subcommand)]
     Config(config::Command),
+    /// Print a shell script that completes commands and options
+    Completion(tools::shell::CompletionArgs),
+    /// Print the manual page
+    Man(tools::shell::ManArgs),
 }
 
 pub(crate) fn main() -> ExitCode {
@@ -50,8 +58,13 @@ pub(crate) fn main() -> ExitCode {
         Command::Demo(args) => tool(tools::demo::run(args)),
         Command::Feed(args) => tool(async { tools::feed::run(*args).await.map(|()| true) }),
         Command::Verify(args) => tool(tools::verify::run(args)),
+        Command::Compare(args) => tool(async { tools::compare::run(&args) }),
         Command::Tls(command) => tools::tls::run(command),
         Command::Config(command) => config::run(command).unwrap_or(ExitCode::FAILURE),
+        Command::Completion(args) => {
+            tool(async { tools::shell::completion(&args, Arguments::command()).map(|()| true) })
+        }
+        Command::Man(args) => tool(async { tools::shell::man(&args, Arguments::command()).map(|()| true) }),
     }
 }
 

@@ -14,7 +14,7 @@ real Kafka and a real cluster.
 
 ## Exit codes
 
-| code | `node` | `config` | `healthcheck` | `demo`, `feed`, `verify` |
+| code | `node` | `config` | `healthcheck` | `demo`, `feed`, `verify`, `compare` |
 |---|---|---|---|---|
 | 0 | clean shutdown | the configuration is valid | the probe passes | nothing was lost, duplicated or reordered |
 | 1 | fatal error; the last log line gives the reason | | the probe fails | something was lost, duplicated or reordered |

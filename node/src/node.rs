@@ -10,12 +10,14 @@ mod options;
 mod own_process;
 mod readiness;
 pub mod recover;
+mod rollout_gate;
 pub mod standalone;
 
 pub use crate::deprecated::node::*;
 use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
 use clap::Args as ClapArgs;
+use futures_util::FutureExt as _;
 use tokio::{
     runtime::Runtime,
     sync::{mpsc, watch},
@@ -27,13 +29,13 @@ use twinfeed_proto::internal::{
 use twinfeed_wire::{ConnectionPeer, Credentials, Listener};
 
 use listeners::{Listeners, serve};
-use options::{admin_limits, dial_options, kafka_options, raft_options, settings, task_settings};
+use options::{admin_limits, dial_options, kafka_options, raft_options, seal, settings, task_settings};
 use standalone::Setup;
 
 use crate::{
     access::IssuerKeys,
     api::{
-        self, Admin, Guard,
+        self, Admin,
         connect::{Connect, FetchClusterId},
         http,
     },
@@ -271,12 +273,12 @@ async fn start(
     let routes = routes.add_service(api::log_level_service(raft.clone(), levels.clone()));
     let mut admin = Admin::new(raft.clone(), view.subscribe(), events, levels, admin_limits(config))
         .with_authenticator(authenticator::authenticator(config, &keys))
+        .with_backup_keys(seal(&config.secrets.backup_key))
         .with_streams(worker.reports())
         .with_tasks(tasks.reports(), kafka)
         .with_connectors(prepared.connectors.defaults.clone(), dial);
     admin.taps = taps;
     metric_sources::connect(metrics, &admin, &worker, credentials.cloned());
-    let metrics_guard = (config.access.metrics == MetricsAccess::Readers).then(|| admin.guard());
 
     spawner.spawn(TaskKind::InternalServer, "internal listener", |stop| serve(listeners.internal, routes, stop));
     spawner.spawn(TaskKind::Membership, "membership", |_| async move { Ok(driver.run().await?) });
@@ -288,7 +290,7 @@ async fn start(
     spawn_presence(local, tasks.reports(), spawner);
     spawn_workers(worker, tasks, is_set_up, spawner);
     serve_admin(&admin, fetch_cluster_id, (listeners.admin, listeners.connect), spawner);
-    let ready = serve_http(listeners.http, metrics_guard, metrics, spawner, &raft);
+    let ready = serve_http(listeners.http, config, metrics, spawner, &admin);
     summarize(config.summary, metrics, spawner);
     let leaving = Leaving { me: raft.node_id(), say: leaving, state: raft.state(), view: view.subscribe() };
     Ok(Running { raft, leaving, ready, admin })
@@ -409,23 +411,25 @@ fn presence_service(presence: PresenceServer, config: &NodeConfig) -> PresenceSe
 /// Serves metrics and probes. Returns the readiness check that must fail when the node stops.
 fn serve_http(
     listener: Listener,
-    guard: Option<Guard>,
+    config: &NodeConfig,
     metrics: &Metrics,
     spawner: &Spawner,
-    raft: &RaftHandle,
+    admin: &Admin,
 ) -> http::Check {
+    let (raft, guard) = (admin.raft.clone(), (config.access.metrics == MetricsAccess::Readers).then(|| admin.guard()));
     let (live, ready) = (http::Checks::default(), http::Checks::default());
     live.add("process").pass();
     let readiness = readiness::follow(raft.clone(), &ready);
+    let gate = rollout_gate::open(admin.clone(), &ready, config.limits.rollout_wait).map(Ok);
     let not_stopping = ready.add("running");
     not_stopping.pass();
     let options = http::Options { metrics: metrics.clone(), live, ready, guard };
     spawner.spawn(TaskKind::HttpServer, "metrics listener", |stop| async move {
         Ok(http::serve(listener, options, stop).await?)
     });
-    let (raft, metrics) = (raft.clone(), metrics.clone());
+    let metrics = metrics.clone();
     spawner.spawn(TaskKind::Readiness, "readiness", |_| async move {
-        tokio::try_join!(readiness, metric_sources::count_leader_changes(&raft, &metrics)).map(drop)
+        tokio::try_join!(readiness, gate, metric_sources::count_leader_changes(&raft, &metrics)).map(drop)
     });
     not_stopping
 }

@@ -348,6 +348,16 @@ const OF_A_NODE: &[KeyTest] = &[
         "message_bytes_max",
     ),
     ("limits.http_connections_max", "tests/http.rs::a_new_client_evicts_a_silent_connection", "Server::start(1)"),
+    (
+        "limits.rollout_wait",
+        "../chaos-tests/tests/cluster/membership.rs::the_rollout_gate_waits_for_the_streams_but_only_so_long_and_only_once",
+        "ROLLOUT_WAIT",
+    ),
+    (
+        "secrets.backup_key",
+        "../chaos-tests/tests/cluster/task_behaviour/backup.rs::a_restore_that_would_go_wrong_is_refused_and_changes_nothing",
+        "secrets.backup_key",
+    ),
     ("limits.shutdown_grace", "src/supervise_test.rs::stop_reports_tasks_that_outlive_the_grace_period", "stop("),
 ];
 

@@ -11,7 +11,7 @@ import org.apache.kafka.connect.source.SourceConnector;
 
 /**
  * Stands in for the connector that Twinfeed replaces, so that tests/cluster/connect_rest can ask a real worker about it. It has that
- * connector's name, keys and two error texts, as the recorded answers show them, and none of its code. It reads no feed.
+ * connector's name, keys and two error texts, as the recorded answers show them, and none of its code.
  */
 public class WebSocketSourceConnector extends SourceConnector {
     static final String VERSION = "0";

@@ -174,6 +174,21 @@ impl Cluster {
         self.wait_settled()
     }
 
+    /// Runs `wsctl` in the cluster's directory against one node. Returns its exit code, and its stdout followed by its stderr.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub fn wsctl(&self, node: &str, token: Option<&str>, arguments: &str) -> Result<(i32, String)> {
+        let mut command = Command::new(binary("wsctl")?);
+        command.current_dir(self.dir()).env("WSCTL_CONFIG", self.dir().join("contexts.json"));
+        command.envs(token.map(|token| ("WSCTL_TOKEN", token))).args(["--endpoints", &self.node(node)?.admin]);
+        let ended = command.args(arguments.split(' ')).output()?;
+        Ok((
+            ended.status.code().unwrap_or(-1),
+            String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned(),
+        ))
+    }
+
     /// Enables TLS and authentication on each node from its next start.
     ///
     /// # Errors

@@ -5,6 +5,8 @@
 mod canary;
 mod connect_rest;
 mod documents;
+mod membership;
+mod oversized;
 mod planned_changes;
 mod readiness;
 mod released;

@@ -15,7 +15,9 @@ pub(crate) mod shell;
 mod status;
 pub(crate) mod token;
 pub(crate) mod top;
+pub(crate) mod version;
 pub(crate) mod wait;
+mod wait_cluster;
 mod whoami;
 
 use tonic::Code;
@@ -38,6 +40,7 @@ pub(crate) async fn run(cli: Cli) -> Result<u8, Error> {
         Command::Context(command) => context::run(&cli.global, output, command),
         Command::Completion { shell } => shell::completion(output, &shell),
         Command::Man { dir } => shell::man(output, dir.as_ref()),
+        Command::Version => version::run(output),
         command => return run_remote(&cli.global, command).await,
     };
     local_result.map(|()| EXIT_OK)
@@ -74,7 +77,11 @@ async fn dispatch(invocation: &mut Invocation, command: Command) -> Result<u8, E
         },
         Command::Token(command) => token::run(invocation, command).await?,
         Command::Whoami => whoami::run(invocation).await?,
-        Command::Context(_) | Command::Help { .. } | Command::Completion { .. } | Command::Man { .. } => {
+        Command::Context(_)
+        | Command::Help { .. }
+        | Command::Completion { .. }
+        | Command::Man { .. }
+        | Command::Version => {
             unreachable!("local commands are handled in `run`")
         }
     }

@@ -1,4 +1,5 @@
-//! `wsctl wait connector/NAME --for=...`: blocks until a connector meets a condition, for scripts and tests.
+//! `wsctl wait connector/NAME --for=...`: blocks until a connector meets a condition, for scripts and tests. `wait_cluster`
+//! has the other target.
 
 use std::time::{Duration, Instant};
 
@@ -20,18 +21,32 @@ Examples:
   wsctl wait connector/trades --for=redundant --timeout 2m
   wsctl wait connector/trades --for=ready
   wsctl wait connector/trades --for=state=RUNNING
-  wsctl wait connector/quotes --for=deleted";
+  wsctl wait connector/quotes --for=deleted
+  wsctl wait cluster --timeout 2m";
 
 /// Arguments of `wait`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Connector to wait for, as `connector/NAME`
-    #[arg(value_name = "connector/NAME", value_parser = connector_name, add = completion::connector_paths())]
-    target: String,
-    /// Condition: `delivering`, `redundant` (no single fault loses data), `ready` (connected and not at risk, with or
+    /// `connector/NAME`, or `cluster`: every node is up and has caught up, and no connector is starting or at risk
+    #[arg(value_name = "TARGET", value_parser = target, add = completion::connector_paths())]
+    target: Target,
+    /// Condition for a connector: `delivering`, `redundant` (no single fault loses data), `ready` (connected and not at risk, with or
     /// without messages), `state=STATE` or `deleted`
     #[arg(long = "for", value_name = "CONDITION", value_parser = condition)]
-    condition: Condition,
+    condition: Option<Condition>,
+}
+
+#[derive(Debug, Clone)]
+enum Target {
+    Cluster,
+    Connector(String),
+}
+
+fn target(text: &str) -> Result<Target, String> {
+    match text {
+        "cluster" => Ok(Target::Cluster),
+        _ => connector_name(text).map(Target::Connector).map_err(|why| format!("{why} or cluster")),
+    }
 }
 
 /// A condition to wait for.
@@ -80,9 +95,59 @@ fn condition(text: &str) -> Result<Condition, String> {
 }
 
 pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> Result<(), Error> {
-    until(invocation, &arguments.target, arguments.condition).await?;
-    invocation.output.progress(&format!("connector/{} is {}", arguments.target, arguments.condition.word()));
-    Ok(())
+    match (&arguments.target, arguments.condition) {
+        (Target::Cluster, None | Some(Condition::Ready)) => super::wait_cluster::run(invocation).await,
+        (Target::Cluster, Some(_)) => Err(Error::usage("the only condition of the cluster is `ready`", "omit --for")),
+        (Target::Connector(_), None) => {
+            Err(Error::usage("a connector needs a condition", "add one, such as --for=redundant"))
+        }
+        (Target::Connector(name), Some(condition)) => {
+            until(invocation, name, condition).await?;
+            invocation.output.progress(&format!("connector/{name} is {}", condition.word()));
+            Ok(())
+        }
+    }
+}
+
+/// The deadline and the progress lines of a wait.
+pub(super) struct Wait {
+    pub(super) expires: Instant,
+    failure: String,
+    /// The command that shows more after a timeout.
+    details: String,
+    printed: (String, Instant),
+}
+
+impl Wait {
+    pub(super) fn begin(invocation: &Invocation, failure: String, details: String) -> Self {
+        let now = Instant::now();
+        Self { expires: now + invocation.wait_timeout(), failure, details, printed: (String::new(), now) }
+    }
+
+    /// Waits until the next poll, and prints what the last one saw if that has changed.
+    ///
+    /// # Errors
+    /// [`Error::TimedOut`] if no time is left for another poll.
+    pub(super) async fn pause(&mut self, invocation: &Invocation, seen: String) -> Result<(), Error> {
+        if Instant::now() + POLL_INTERVAL >= self.expires {
+            let what = format!("{} within {}", self.failure, humantime::format_duration(invocation.wait_timeout()));
+            return Err(Error::TimedOut {
+                what,
+                hints: vec![format!("last seen: {seen}"), format!("see: {}", self.details)],
+            });
+        }
+        if seen != self.printed.0 && self.printed.1.elapsed() >= PROGRESS_INTERVAL {
+            invocation.output.progress(&format!("  {seen}"));
+            self.printed = (seen, Instant::now());
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        Ok(())
+    }
+}
+
+/// Whether a wait outlasts this error.
+pub(super) fn is_temporary(error: &Error) -> bool {
+    error.is_transient() || matches!(error, Error::TimedOut { .. })
 }
 
 /// Waits for the condition. Prints the status on stderr when it changes. Temporarily unavailable nodes do not end the wait.
@@ -90,30 +155,18 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
 /// # Errors
 /// [`Error::TimedOut`] with the last state seen; NOT_FOUND immediately, unless the condition is `deleted`.
 pub(crate) async fn until(invocation: &mut Invocation, name: &str, condition: Condition) -> Result<(), Error> {
-    let expires = Instant::now() + invocation.wait_timeout();
-    let (mut printed, mut printed_at) = (String::new(), Instant::now());
+    let failure = format!("connector/{name} was not {}", condition.word());
+    let mut wait = Wait::begin(invocation, failure, format!("wsctl connector describe {name}"));
     loop {
-        let call = invocation.read_within(expires.saturating_duration_since(Instant::now()));
+        let call = invocation.read_within(wait.expires.saturating_duration_since(Instant::now()));
         let seen = match connector::fetch(invocation, call, name).await {
             Ok(connector) if holds(&connector, condition)? => return Ok(()),
             Ok(connector) => last_seen(&connector),
             Err(error) if error.code() == Some(Code::NotFound) && condition == Condition::Deleted => return Ok(()),
-            Err(error) if error.is_transient() || matches!(error, Error::TimedOut { .. }) => error.to_string(),
+            Err(error) if is_temporary(&error) => error.to_string(),
             Err(error) => return Err(error),
         };
-        if Instant::now() + POLL_INTERVAL >= expires {
-            let waited = humantime::format_duration(invocation.wait_timeout());
-            let hints = vec![format!("last seen: {seen}"), format!("see: wsctl connector describe {name}")];
-            return Err(Error::TimedOut {
-                what: format!("connector/{name} was not {} within {waited}", condition.word()),
-                hints,
-            });
-        }
-        if seen != printed && printed_at.elapsed() >= PROGRESS_INTERVAL {
-            invocation.output.progress(&format!("  {seen}"));
-            (printed, printed_at) = (seen, Instant::now());
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        wait.pause(invocation, seen).await?;
     }
 }
 

@@ -19,6 +19,7 @@ use twinfeed_proto::admin::{
     cluster_service_server::{ClusterService, ClusterServiceServer},
     connector_service_server::{ConnectorService, ConnectorServiceServer},
     feed_service_server::{FeedService, FeedServiceServer},
+    maintenance_service_server::{MaintenanceService, MaintenanceServiceServer},
     *,
 };
 
@@ -66,6 +67,7 @@ impl Cluster {
                 let serve = Server::builder()
                     .add_service(ConnectorServiceServer::new(fake.clone()))
                     .add_service(FeedServiceServer::new(fake.clone()))
+                    .add_service(MaintenanceServiceServer::new(fake.clone()))
                     .add_service(ClusterServiceServer::new(fake))
                     .serve_with_incoming(TcpListenerStream::new(listener));
                 tokio::select! {
@@ -493,5 +495,23 @@ impl FeedService for Fake {
     async fn probe_feed(&self, _: Request<ProbeFeedRequest>) -> Answer<ProbeFeedResponse> {
         drop(self.enter("probe", "")?);
         answer(ProbeFeedResponse::default())
+    }
+}
+
+#[tonic::async_trait]
+impl MaintenanceService for Fake {
+    async fn retire_node(&self, request: Request<RetireNodeRequest>) -> Answer<RetireNodeResponse> {
+        drop(self.enter("retire", &request.into_inner().node)?);
+        answer(RetireNodeResponse::default())
+    }
+
+    async fn back_up_cluster(&self, _: Request<BackUpClusterRequest>) -> Answer<BackUpClusterResponse> {
+        drop(self.enter("backup", "")?);
+        answer(BackUpClusterResponse::default())
+    }
+
+    async fn restore_cluster(&self, _: Request<RestoreClusterRequest>) -> Answer<RestoreClusterResponse> {
+        drop(self.enter("restore", "")?);
+        answer(RestoreClusterResponse::default())
     }
 }

@@ -36,12 +36,16 @@ const CALLS: &[&str] = &[
     "cluster status",
     "cluster transfer-leader n2",
     "cluster upgrade",
+    "cluster backup FILE",
+    "cluster restore FILE --yes",
     "node ls",
     "node drain n2",
     "node undrain n2",
     "node loglevel",
     "node remove n3 --yes",
+    "node retire n3 --yes",
     "events",
+    "wait cluster --timeout 300ms",
     "wait connector/btc --for=delivering --timeout 300ms",
     "check",
     "drill btc",
@@ -50,7 +54,7 @@ const CALLS: &[&str] = &[
 ];
 /// Verbs of the access service, which only a real node implements. Tested in `node/tests/api/access.rs`.
 const ABOUT_ACCESS: &[&str] = &["token create", "token ls", "token revoke", "whoami"];
-const LOCAL_COMMANDS: &[&str] = &["context", "completion", "man", "help"];
+const LOCAL_COMMANDS: &[&str] = &["context", "completion", "man", "version", "help"];
 
 /// Returns the verbs in `docs/wsctl.md`, which another test compares with the command tree.
 fn documented() -> BTreeSet<String> {

@@ -48,7 +48,7 @@ const fn cluster_change(path: &'static str, role: AccessRole) -> AdminMethod {
     AdminMethod { path, needs: RequiredPermission::RoleForAll(role), changes: true }
 }
 
-const METHODS: [AdminMethod; 38] = [
+const METHODS: [AdminMethod; 41] = [
     read_only("/twinfeed.admin.v1.ConnectorService/GetConnector"),
     read_only("/twinfeed.admin.v1.ConnectorService/ListConnectors"),
     read_only("/twinfeed.admin.v1.ConnectorService/CompareConnector"),
@@ -83,6 +83,10 @@ const METHODS: [AdminMethod; 38] = [
     cluster_change("/twinfeed.admin.v1.ClusterService/RemoveNode", Admin),
     cluster_change("/twinfeed.admin.v1.ClusterService/LeadCluster", Operate),
     cluster_change("/twinfeed.admin.v1.ClusterService/UpgradeCluster", Admin),
+    cluster_change("/twinfeed.admin.v1.MaintenanceService/RetireNode", Admin),
+    // It changes nothing, but belongs in the audit log.
+    cluster_change("/twinfeed.admin.v1.MaintenanceService/BackUpCluster", Admin),
+    cluster_change("/twinfeed.admin.v1.MaintenanceService/RestoreCluster", Admin),
     read_only("/twinfeed.admin.v1.AccessService/WhoAmI"),
     AdminMethod {
         path: "/twinfeed.admin.v1.AccessService/ListTokens",

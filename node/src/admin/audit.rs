@@ -57,8 +57,10 @@ pub(super) fn change(state: &State, command: &Command) -> AuditedChange {
         Command::RaiseVersion { to } => (format!("version {}", state.cluster_version()), format!("version {to}")),
         Command::CreateToken { token, .. } => (String::new(), permissions(token)),
         Command::RevokeToken { name } => (state.tokens().get(name).map(permissions).unwrap_or_default(), String::new()),
+        // Described as a whole by its use case.
+        Command::Restore(_)
         // Proposed by the nodes themselves.
-        Command::InitCluster { .. }
+        | Command::InitCluster { .. }
         | Command::PutNode { .. }
         | Command::TakeUp { .. }
         | Command::NewEpoch { .. }

@@ -6,6 +6,8 @@
 //! proposals and reads are forwarded to the leader.
 
 mod audit;
+mod backup;
+mod backup_file;
 mod caller;
 mod changes;
 mod connectors;
@@ -57,7 +59,7 @@ use crate::{
         report::{ClusterView, StreamReports},
         task::TaskReports,
     },
-    raft::RaftHandle,
+    raft::{RaftHandle, Seal},
     taps::Taps,
     telemetry::levels::Levels,
 };
@@ -101,6 +103,7 @@ pub struct Admin {
     /// How probes reach a feed, and the permits to run one.
     dial: DialOptions,
     probes: Arc<Semaphore>,
+    backup_keys: Seal,
     pub(crate) events: EventLog,
     pub(crate) levels: Levels,
     pub(crate) limits: Limits,
@@ -134,6 +137,7 @@ impl Admin {
             defaults,
             dial,
             probes,
+            backup_keys: Seal::default(),
             events,
             levels,
             limits,
@@ -146,6 +150,11 @@ impl Admin {
     /// Sets the authentication methods that apply in addition to the cluster's tokens.
     pub fn with_authenticator(self, gate: Authenticator) -> Self {
         Self { gate: gate.into(), ..self }
+    }
+
+    /// Sets the keys of backups.
+    pub(crate) fn with_backup_keys(self, backup_keys: Seal) -> Self {
+        Self { backup_keys, ..self }
     }
 
     /// Sets the source of the reports of this node's own streams.

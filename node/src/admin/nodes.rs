@@ -1,5 +1,6 @@
 //! Operations on the cluster itself: membership, leadership, its version, and this node's log levels.
 
+use tokio::time::Instant;
 use tracing::level_filters::LevelFilter;
 
 use super::{
@@ -10,7 +11,7 @@ use super::{
 use crate::{
     clock::wall_ms,
     control::{Upgrade, upgrade},
-    health::{ClusterSnapshot, NodeState},
+    health::{ClusterSnapshot, NodeState, has_quorum_without},
     model::{command::Command, ids::NodeId},
 };
 
@@ -31,12 +32,29 @@ impl Admin {
         if snapshot.node_state(id) == NodeState::Up {
             let text = format!(
                 "node {node} is alive, and only a node that is permanently gone can be removed: stop it first, or move \
-                 its connectors away with: wsctl node drain {node}"
+                 its connectors away and remove it with: wsctl node retire {node}"
             );
             return Err(Error::precondition("NODE_ALIVE", text));
         }
         caller.note_change(audit::change(&snapshot.state, &Command::RemoveNode { id }));
         Error::check_outcome(self.raft.remove_node(id).await?, Subject::node(node))
+    }
+
+    /// Drains a node and removes it permanently, also if it is alive or leads. Returns the connectors that it had.
+    pub(crate) async fn retire(&self, caller: &Caller, node: &str, deadline: Instant) -> Result<Vec<String>, Error> {
+        caller.note_subject(Subject::node(node));
+        let snapshot = self.snapshot_of_all_nodes().await?;
+        let id = find_node(&snapshot, node)?;
+        check_may_leave(&snapshot, id)?;
+        caller.note_change(audit::change(&snapshot.state, &Command::RemoveNode { id }));
+        let moved = match snapshot.node_state(id) {
+            NodeState::Up => self.drain(caller, node, "", deadline).await?,
+            NodeState::Down | NodeState::Unknown => Vec::new(),
+        };
+        // Another node may have failed during the drain.
+        check_may_leave(&self.snapshot_of_all_nodes().await?, id)?;
+        Error::check_outcome(self.raft.remove_node(id).await?, Subject::node(node))?;
+        Ok(moved)
     }
 
     /// Makes this node the leader, and returns the name of the former one.
@@ -88,6 +106,25 @@ impl Admin {
         caller.note_subject(Subject { kind: "logger", name: logger });
         caller.note_change(AuditedChange { before: String::new(), after: level.to_string() });
         self.levels.set(logger, level, wall_ms())
+    }
+}
+
+/// Refuses to retire a node that the cluster cannot do without.
+fn check_may_leave(snapshot: &ClusterSnapshot, id: NodeId) -> Result<(), Error> {
+    let name = snapshot.node_name(id);
+    if !has_quorum_without(snapshot, id) {
+        let text = format!(
+            "without {name}, too few nodes would be up for a quorum: start or add a node, or remove the dead ones first"
+        );
+        return Err(Error::precondition("NO_QUORUM_LEFT", text));
+    }
+    let tied = snapshot.state.running_tasks().find(|task| task.set.node.as_ref() == Some(&name));
+    match tied.filter(|_| snapshot.node_state(id) == NodeState::Up) {
+        None => Ok(()),
+        Some(task) => Err(Error::precondition(
+            "PINNED",
+            format!("connector {} runs only on {name}: change its twinfeed.node, or stop it", task.connector.name),
+        )),
     }
 }
 

@@ -14,7 +14,13 @@ use crate::{
         self, TopicCreation,
         task::{GroupOffset, SinkGroup, SourceOffsets, TaskProducer, blocking, consumer_settings},
     },
-    model::{classes::class_of, connector::TargetState, spec::TaskSpec},
+    model::{
+        classes::class_of,
+        connector::{Config, TargetState},
+        ids::ClusterId,
+        restore::SavedConnector,
+        spec::TaskSpec,
+    },
 };
 
 /// How long a change waits for the tasks of a connector that has just been stopped.
@@ -46,8 +52,15 @@ struct OffsetStore {
 impl Admin {
     /// Returns a connector's offsets. A WebSocket connector has none.
     pub(crate) async fn offsets(&self, caller: &Caller, name: &str) -> Result<Vec<ConnectorOffset>, Error> {
-        let snapshot = self.read_connector(caller, name).await?;
-        let Some(store) = self.offset_store(&snapshot, name)? else { return Ok(Vec::new()) };
+        self.offsets_in(&self.read_connector(caller, name).await?, name).await
+    }
+
+    pub(super) async fn offsets_in(
+        &self,
+        snapshot: &ClusterSnapshot,
+        name: &str,
+    ) -> Result<Vec<ConnectorOffset>, Error> {
+        let Some(store) = self.offset_store(snapshot, name)? else { return Ok(Vec::new()) };
         let topics = kafka::existing_topics(&store.options, [store.topic.clone()].into()).await;
         let has_topic = !topics.map_err(|error| kafka::task::task_error(&error))?.is_empty();
         Ok(blocking(move || match &store.spec.connector {
@@ -93,13 +106,38 @@ impl Admin {
         Ok(())
     }
 
+    /// Stores a backup's offsets of a source that has none in Kafka, and returns whether it did. Those in Kafka are
+    /// newer, and a sink's are in its target.
+    pub(super) async fn restore_source_offsets(
+        &self,
+        cluster: (&ClusterId, &str),
+        saved: &SavedConnector,
+        offsets: Vec<ConnectorOffset>,
+    ) -> Result<bool, Error> {
+        let Some(store) = self.offset_store_of(cluster, &saved.name, &saved.config)? else { return Ok(false) };
+        let Connector::Source(source) = store.spec.connector.clone() else { return Ok(false) };
+        let restore = move || {
+            let is_missing = store.source_offsets()?.is_empty();
+            Ok(if is_missing { store.alter_source(&*source, Some(offsets)).map(|()| true) } else { Ok(false) })
+        };
+        blocking(restore).await?
+    }
+
     fn offset_store(&self, snapshot: &ClusterSnapshot, name: &str) -> Result<Option<OffsetStore>, Error> {
-        let config = &find_connector(snapshot, name)?.config;
+        let cluster = (snapshot.state.cluster_id(), snapshot.state.cluster_name());
+        self.offset_store_of(cluster, name, &find_connector(snapshot, name)?.config)
+    }
+
+    fn offset_store_of(
+        &self,
+        (cluster_id, cluster_name): (&ClusterId, &str),
+        name: &str,
+        config: &Config,
+    ) -> Result<Option<OffsetStore>, Error> {
         let Some((class, options)) = class_of(config).zip(self.kafka.as_deref()) else { return Ok(None) };
         let (spec, _) = tasks::validate(class, name, config).map_err(|errors| Error::invalid_config(name, errors))?;
-        let topic =
-            spec.offsets_topic.clone().unwrap_or_else(|| SourceOffsets::default_topic(snapshot.state.cluster_name()));
-        let options = kafka::Options { cluster: snapshot.state.cluster_id().clone(), ..options.clone() };
+        let topic = spec.offsets_topic.clone().unwrap_or_else(|| SourceOffsets::default_topic(cluster_name));
+        let options = kafka::Options { cluster: cluster_id.clone(), ..options.clone() };
         Ok(Some(OffsetStore { name: name.to_owned(), spec, options, topic }))
     }
 }

@@ -1,5 +1,5 @@
-//! Metrics and probes: /metrics, /livez (also /healthz) and /readyz. They have their own listener, so that they respond
-//! while the admin API is busy. `node.rs` serves it and passes in the checks, which other modules set.
+//! Metrics and probes: /metrics, /livez (also /healthz), /readyz and /rolloutz. They have their own listener, so that they
+//! respond while the admin API is busy. `node.rs` serves it and passes in the checks, which other modules set.
 //! Responses come from memory only: a probe never waits for Raft, Kafka or a feed, and has no access to secrets.
 
 use std::{
@@ -29,6 +29,8 @@ use crate::{
 };
 
 pub(super) const METRICS: &str = "/metrics";
+/// The readiness check that only `/rolloutz` includes.
+pub(crate) const ROLLOUT_CHECK: &str = "settled";
 
 /// Named checks of one probe. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -139,7 +141,7 @@ fn refused(denial: &Denial) -> Response {
 /// Routes by hand, so that the route label in the metrics is a constant and never client input.
 async fn route(options: &Options, query: &[(String, String)], request: Parts) -> (&'static str, Response) {
     let path = request.uri.path();
-    let route = [METRICS, "/livez", "/healthz", "/readyz", "/"].into_iter().find(|route| *route == path);
+    let route = [METRICS, "/livez", "/healthz", "/readyz", "/rolloutz", "/"].into_iter().find(|route| *route == path);
     let Some(route) = route else {
         return ("other", (StatusCode::NOT_FOUND, "no such page; see /\n").into_response());
     };
@@ -149,8 +151,9 @@ async fn route(options: &Options, query: &[(String, String)], request: Parts) ->
     }
     let response = match route {
         METRICS => metrics(options, &request).await,
-        "/readyz" => probe(&options.ready, query),
-        "/" => "/metrics\n/livez\n/readyz\n".into_response(),
+        "/readyz" => probe(&options.ready, &[query, &[("exclude".to_owned(), ROLLOUT_CHECK.to_owned())]].concat()),
+        "/rolloutz" => probe(&options.ready, query),
+        "/" => "/metrics\n/livez\n/readyz\n/rolloutz\n".into_response(),
         _ => probe(&options.live, query),
     };
     (route, response)

@@ -77,7 +77,7 @@ const fn milliseconds(min: u64, max: u64) -> Shape {
 pub(super) const TLS_MODES: [&str; 3] = ["off", "optional", "required"];
 
 /// All keys, in the order of the documentation.
-pub(super) const KEYS: [Key; 54] = [
+pub(super) const KEYS: [Key; 56] = [
     Key {
         path: "name",
         shape: Shape::Name,
@@ -118,7 +118,7 @@ pub(super) const KEYS: [Key; 54] = [
         path: "cluster.epoch_floor",
         shape: Shape::Count { min: 0, max: 1 << 62 },
         default: "0",
-        doc: "Lower bound for the epochs of the cluster's records. If the cluster continues the topics of another cluster, or was restored from a backup, set it to at least the highest epoch in any of those topics. Read at every start: a value above the cluster's floor raises it, and a lower one has no effect. See docs/upgrade.md.",
+        doc: "Lower bound for the epochs of the cluster's records. If the cluster continues the topics of another cluster, or its data directories were restored from copies, set it to at least the highest epoch in any of those topics. Read at every start: a value above the cluster's floor raises it, and a lower one has no effect. See docs/upgrade.md.",
     },
     Key {
         path: "cluster.heartbeat",
@@ -355,6 +355,12 @@ pub(super) const KEYS: [Key; 54] = [
         doc: "Key that encrypts the cluster state on the node's disk, which includes secrets given to connectors as literal values. Prefer a reference such as `${file:/etc/twinfeed/secrets/store}`, which is resolved at startup. Each node may have its own key. To rotate, list several keys, one per line: the first encrypts, all of them decrypt, and at startup the node re-encrypts everything with the first. A node does not start without its key.",
     },
     Key {
+        path: "secrets.backup_key",
+        shape: Shape::Secret,
+        default: "",
+        doc: "Key that encrypts what `wsctl cluster backup` writes, and that `wsctl cluster restore` needs. Give every node the same key, preferably as a reference, and keep a copy outside the cluster. To rotate, list several keys, one per line: the first encrypts, and all of them decrypt. Without a key, both commands are refused.",
+    },
+    Key {
         path: "log.filter",
         shape: Shape::Filter,
         default: "info,openraft=off",
@@ -401,6 +407,12 @@ pub(super) const KEYS: [Key; 54] = [
         shape: milliseconds(1_000, 600_000),
         default: "20s",
         doc: "Timeout for a graceful shutdown. Exceeding it is safe: the effect is the same as killing the process.",
+    },
+    Key {
+        path: "limits.rollout_wait",
+        shape: milliseconds(0, 3_600_000),
+        default: "60s",
+        doc: "How long `/rolloutz` waits for connectors that are starting or at risk, once the node has rejoined after a start. The limit keeps a dead feed from blocking a rolling restart.",
     },
 ];
 

@@ -26,16 +26,21 @@ impl Secrets {
     }
 }
 
-/// Replaces the root token and the store keys with their values.
+/// Replaces the root token and the encryption keys with their values.
 pub(super) async fn prepare(findings: &mut Findings<'_>, config: &mut NodeConfig) {
     let sources = config.secrets.sources();
-    let (token, store) = (&mut config.access.root_token, &mut config.secrets.store_key);
+    let token = &mut config.access.root_token;
     if replace(findings, "access.root_token", token, &sources).await {
         check_length(findings, "access.root_token", token.expose(), "control the cluster");
     }
-    if replace(findings, "secrets.store_key", store, &sources).await {
-        for key in store.expose().lines().filter(|key| !key.is_empty()) {
-            check_length(findings, "secrets.store_key", key, "read the store");
+    for (path, keys, risk) in [
+        ("secrets.store_key", &mut config.secrets.store_key, "read the store"),
+        ("secrets.backup_key", &mut config.secrets.backup_key, "read a backup"),
+    ] {
+        if replace(findings, path, keys, &sources).await {
+            for key in keys.expose().lines().filter(|key| !key.is_empty()) {
+                check_length(findings, path, key, risk);
+            }
         }
     }
 }

@@ -7,6 +7,7 @@ mod assignments;
 mod connectors;
 mod format_0;
 mod own_writer;
+mod restore;
 mod sharing;
 mod tasks;
 
@@ -262,6 +263,7 @@ impl State {
             Command::AssignTask { task, expected_epoch, node, by_hand } => {
                 self.assign_task(log_index, task, *expected_epoch, (*node, *by_hand))
             }
+            Command::Restore(batch) => self.restore(stamp, batch),
         }
     }
 

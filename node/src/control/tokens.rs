@@ -40,6 +40,17 @@ impl Tokens {
         Outcome::Done { revision: log_index }
     }
 
+    /// Adds a token from a backup, also a revoked one, unless its name is known.
+    pub(super) fn restore(&mut self, at_ms: u64, name: &str, token: &Token) -> Result<(), Outcome> {
+        if self.0.contains_key(name) {
+            return Ok(());
+        }
+        match self.create(0, at_ms, name, token) {
+            Outcome::Done { .. } => Ok(()),
+            refusal => Err(refusal),
+        }
+    }
+
     /// Revokes a token with immediate effect.
     pub(super) fn revoke(&mut self, log_index: u64, at_ms: u64, name: &str) -> Outcome {
         match self.0.get_mut(name) {

@@ -9,8 +9,9 @@ use super::{
     access::Token,
     connector::{Config, NodeRecord, TargetState},
     ids::{ClusterId, Epoch, NodeId, WriterId},
+    restore::RestoreBatch,
     task::{TaskId, TaskLayout},
-    version::{SUPPORTED_VERSIONS, TASKS_VERSION, WRITER_MOVES_VERSION},
+    version::{RESTORE_VERSION, SUPPORTED_VERSIONS, TASKS_VERSION, WRITER_MOVES_VERSION},
 };
 
 /// A command with the data that makes it idempotent and deterministic. Persisted: never rename a field.
@@ -167,6 +168,9 @@ pub enum Command {
         node: NodeId,
         by_hand: bool,
     },
+    /// Takes the id of a backup's cluster, and adds the connectors and tokens that do not exist. Refused if the cluster
+    /// has connectors under another id.
+    Restore(RestoreBatch),
 }
 
 impl Command {
@@ -196,6 +200,7 @@ impl Command {
             | Self::RevokeToken { .. }
             | Self::Assign { .. }
             | Self::Reserve { .. } => 1,
+            Self::Restore(_) => RESTORE_VERSION,
             Self::MoveToOwnWriter { .. } => WRITER_MOVES_VERSION,
             Self::CreateTaskConnector { .. } | Self::UpdateTaskConnector { .. } | Self::AssignTask { .. } => {
                 TASKS_VERSION

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use super::*;
 use crate::model::{
     access::{AccessRole, Pattern, SecretHash},
+    restore::{RunsOn, SavedConnector},
     version::SupportedVersions,
 };
 
@@ -48,6 +49,15 @@ fn commands_are_golden() {
         created_at_ms: 1,
         expires_at_ms: 2,
         revoked_at_ms: 0,
+    };
+    let saved = |runs_on| SavedConnector {
+        name: c(),
+        config: config(),
+        target: TargetState::Paused,
+        created: Epoch(1),
+        created_at_ms: 2,
+        updated_at_ms: 3,
+        runs_on,
     };
     hold(&[
         (
@@ -143,6 +153,18 @@ fn commands_are_golden() {
                 by_hand: true,
             },
             r#"{"AssignTask":{"task":{"connector":"c","index":1},"expected_epoch":5,"node":7,"by_hand":true}}"#,
+        ),
+        (
+            Command::Restore(RestoreBatch {
+                cluster_id: ClusterId("id".to_owned()),
+                epoch_floor: Epoch(9),
+                connectors: vec![
+                    saved(RunsOn::Writer { id: w(), shared: true }),
+                    saved(RunsOn::Tasks(TaskLayout { count: 1, node: None })),
+                ],
+                tokens: [].into(),
+            }),
+            r#"{"Restore":{"cluster_id":"id","epoch_floor":9,"connectors":[{"name":"c","config":{"k":"v"},"target":"Paused","created":1,"created_at_ms":2,"updated_at_ms":3,"runs_on":{"Writer":{"id":"w","shared":true}}},{"name":"c","config":{"k":"v"},"target":"Paused","created":1,"created_at_ms":2,"updated_at_ms":3,"runs_on":{"Tasks":{"count":1,"node":null}}}],"tokens":{}}}"#,
         ),
     ]);
 }

@@ -22,6 +22,7 @@ pub mod redaction;
 pub mod relay;
 pub mod reply;
 pub mod report;
+pub mod restore;
 pub mod rule_keys;
 pub mod secret;
 pub mod sensitive;

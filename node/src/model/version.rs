@@ -8,14 +8,18 @@ pub use crate::deprecated::model_version::*;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use twinfeed_proto::CLUSTER_VERSIONS;
 
 /// The cluster versions that this binary supports. Raise `max` with the first command, message or field that an older
 /// binary would misread. Raise `min` when an old version is no longer needed, but keep at least the last release's.
-pub const SUPPORTED_VERSIONS: SupportedVersions = SupportedVersions { min: 1, max: 2 };
+pub const SUPPORTED_VERSIONS: SupportedVersions =
+    SupportedVersions { min: CLUSTER_VERSIONS.0, max: CLUSTER_VERSIONS.1 };
 /// The first version in which a connector can leave a shared writer.
 pub(crate) const WRITER_MOVES_VERSION: u32 = 2;
 /// The first version with connectors that run as tasks.
 pub(crate) const TASKS_VERSION: u32 = 2;
+/// The first version into which a backup can be restored.
+pub(crate) const RESTORE_VERSION: u32 = 2;
 
 /// The inclusive range of cluster versions that a binary supports. Persisted: never rename a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -26,7 +26,7 @@ pub(super) fn connect(metrics: &Metrics, admin: &Admin, worker: &Worker, credent
     metrics.derive_tasks_from(move || tasks.borrow().iter().filter_map(|(id, it)| task_facts(id, it)).collect());
     let (admin, streams, relayed) = (admin.clone(), worker.reports(), worker.relayed());
     metrics.derive_from(move || {
-        let (snapshot, status) = (admin.local_snapshot(), admin.raft.status().borrow().clone());
+        let (snapshot, status) = (admin.local_snapshot(), admin.raft.current_status());
         let is_leader = snapshot.raft.leader == Some(status.node_id);
         // A follower leaves the states to its leader. Without one, no other node may be left to export them.
         let states = Condition::all(&snapshot).take_while(|_| is_leader || snapshot.raft.leader.is_none());

@@ -84,10 +84,15 @@ pub(super) fn raft_options(config: &NodeConfig, credentials: Option<&Credentials
         heartbeat_ms: ms(config.cluster.heartbeat),
         election_ms: (ms(config.cluster.election_min), ms(config.cluster.election_max)),
         message_bytes_max: config.limits.internal_message_bytes_max,
-        seal: Seal::new(config.secrets.store_key.expose().lines().filter(|key| !key.is_empty())),
+        seal: seal(&config.secrets.store_key),
         protection: protection(config.tls.internal, credentials),
         ..raft::Options::default()
     }
+}
+
+/// Returns the keys in a secret, which has one on each line.
+pub(super) fn seal(keys: &crate::model::secret::Secret) -> Seal {
+    Seal::new(keys.expose().lines().filter(|key| !key.is_empty()))
 }
 
 #[cfg(test)]

@@ -1,8 +1,13 @@
-//! The checks of `/readyz` that follow Raft: a leader is known, the log is applied, and the node is not drained.
+//! The checks of `/readyz` that follow Raft: the node is a member, a leader is known, the log is applied, and the node is
+//! not drained.
 
 use std::time::Duration;
 
-use crate::{api::http::Checks, raft::RaftHandle, supervise::TaskError};
+use crate::{
+    api::http::Checks,
+    raft::{REMOVED, RaftHandle},
+    supervise::TaskError,
+};
 
 /// Interval between two proofs that the log is applied. Each costs the leader one round of heartbeats.
 const CONFIRM_EVERY: Duration = Duration::from_secs(1);
@@ -12,7 +17,8 @@ const BEHIND: &str = "no leader has confirmed that this node has applied the Raf
 
 /// Adds the checks, which fail at first, and returns the task that keeps them up to date.
 pub(super) fn follow(raft: RaftHandle, ready: &Checks) -> impl Future<Output = Result<(), TaskError>> + use<> {
-    let [leader, applied, undrained] = ["leader", "applied", "undrained"].map(|name| ready.add(name));
+    let [member, leader, applied, undrained] = ["member", "leader", "applied", "undrained"].map(|name| ready.add(name));
+    member.pass();
     async move {
         let (mut status, mut state) = (raft.status(), raft.state());
         let watch_raft = async {
@@ -32,6 +38,7 @@ pub(super) fn follow(raft: RaftHandle, ready: &Checks) -> impl Future<Output = R
                 // A linearizable read returns once this node has applied all that the leader has committed.
                 let is_current = raft.read().await.is_ok_and(|state| state.nodes().contains_key(&raft.node_id()));
                 applied.set(is_current, BEHIND);
+                member.set(!raft.is_removed(), REMOVED);
                 let mut status = raft.status();
                 let leaderless = async { drop(status.wait_for(|now| now.leader.is_none()).await) };
                 tokio::time::sleep(RETRY).await;

@@ -33,7 +33,8 @@ impl RaftHandle {
         let Some(wait) = wait(&voters, leader, me, self.member.options.election_ms.1) else { return };
         let mut metrics = self.member.raft.metrics();
         let broken_at = Instant::now();
-        if self.member.peers.probe(leader, address, PROBE_MS_MAX).await == ProbeResult::Alive {
+        let probed = self.member.peers.probe(leader, address, PROBE_MS_MAX).await;
+        if probed == ProbeResult::Alive {
             return;
         }
         // The lease starts at the leader's last message. If that is older than a heartbeat, others may have a later one.
@@ -50,7 +51,10 @@ impl RaftHandle {
             };
             let _ = metrics.wait_for(over).await;
         };
-        if timeout_at(lease_from + wait, changed).await.is_err() {
+        // A leader that did not answer may still reach the others.
+        if timeout_at(lease_from + wait, changed).await.is_err()
+            && (probed == ProbeResult::Refused || self.member.poll_voters(self.member.lease()).await)
+        {
             tracing::info!(leader, term, "raft.campaign: the leader is gone");
             if let Err(error) = self.member.raft.trigger().elect().await {
                 tracing::debug!(%error, "raft has stopped");

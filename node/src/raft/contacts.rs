@@ -1,4 +1,5 @@
-//! When this node, as leader, last sent a heartbeat to each other node, and when that node last accepted an append.
+//! When this node, as leader, last sent a heartbeat to each other node, and when that node last accepted an append; and
+//! when this node, as follower, last heard from its leader.
 
 use std::{
     collections::BTreeMap,
@@ -16,7 +17,10 @@ const NODES_MAX: usize = 128;
 
 /// The contacts of one node; clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Contacts(Arc<Mutex<BTreeMap<NodeId, Contact>>>);
+pub(super) struct Contacts {
+    followers: Arc<Mutex<BTreeMap<NodeId, Contact>>>,
+    leader_heard_at: Arc<Mutex<Option<Instant>>>,
+}
 
 #[derive(Default)]
 struct Contact {
@@ -43,8 +47,16 @@ impl Contacts {
         self.lock().get(&node).and_then(|contact| contact.accepted_at).is_some_and(|at| at.elapsed() < within)
     }
 
+    pub(super) fn note_leader_heard(&self) {
+        *self.leader_heard_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    pub(super) fn has_heard_leader(&self, within: Duration) -> bool {
+        self.leader_heard_at.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|at| at.elapsed() < within)
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Contact>> {
-        let mut contacts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut contacts = self.followers.lock().unwrap_or_else(PoisonError::into_inner);
         if contacts.len() > NODES_MAX {
             contacts.clear();
         }

@@ -19,7 +19,6 @@ use super::{
     handle::RaftHandle,
     identity::Identity,
     leader::{Joiner, describe_refusal},
-    lineage,
     member::Member,
     status::RaftStatus,
 };
@@ -85,6 +84,7 @@ impl Driver {
             error = self.member.until_superseded() => Err(error),
             end = RaftStatus::follow(&self.member, &self.status) => end,
             never = self.member.fill_in_heartbeats() => match never {},
+            never = self.member.gate_elections() => match never {},
             never = self.lifecycle() => match never {},
         }
     }
@@ -149,6 +149,9 @@ impl Driver {
         let me = self.member.me();
         if me.cluster_id.0.is_empty() {
             return self.without_data(&me).await;
+        }
+        if self.member.is_removed() {
+            return Progress::Settled;
         }
         if self.is_voter(me.node_id) {
             return self.announce(&me).await;
@@ -307,7 +310,7 @@ impl Driver {
 
     async fn init_cluster(&self, me: &Identity) {
         let floor = self.member.options.epoch_floor;
-        self.propose(Command::bootstrap(lineage::origin(&me.cluster_id), me.cluster_name.clone(), floor)).await;
+        self.propose(Command::bootstrap(self.member.public_cluster_id(), me.cluster_name.clone(), floor)).await;
     }
 
     async fn propose(&self, command: Command) -> Option<Outcome> {

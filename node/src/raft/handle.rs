@@ -32,6 +32,7 @@ use super::{
     service,
     status::RaftStatus,
     stores::Stores,
+    superseded::REMOVED,
     type_config::Raft,
 };
 use crate::{
@@ -89,8 +90,20 @@ impl RaftHandle {
         let network = Network { me, peers: peers.clone(), state: state.clone(), saved_vote, contacts, retry_ms };
         let raft = Raft::new(me, config, network.clone(), stores.log, stores.machine).await;
         let raft = raft.map_err(|e| Error::fatal(&e))?;
-        let (joining, refusals, intake, is_silent) = Default::default();
-        let member = Member { raft, identity, peers, network, state, options, joining, refusals, intake, is_silent };
+        let (joining, refusals, intake, is_silent, was_told_of_removal) = Default::default();
+        let member = Member {
+            raft,
+            identity,
+            peers,
+            network,
+            state,
+            options,
+            joining,
+            refusals,
+            intake,
+            is_silent,
+            was_told_of_removal,
+        };
         let member = Arc::new(member);
         let (status_sender, status) = watch::channel(RaftStatus::of(&member));
         let closed = Arc::new(Mutex::new(Some(stores.closed)));
@@ -151,7 +164,7 @@ impl RaftHandle {
     /// Removes a node permanently, from the quorum and from the state.
     ///
     /// # Errors
-    /// As [`RaftHandle::propose`]. Removing the leader itself returns a refusal as its outcome.
+    /// As [`RaftHandle::propose`]. Removing the leader itself returns a refusal as its outcome, unless it is drained.
     pub async fn remove_node(&self, id: NodeId) -> Result<Outcome, Error> {
         let request_id = Uuid::new_v4().to_string();
         let proposal = Proposal {
@@ -208,6 +221,16 @@ impl RaftHandle {
     /// Watches this node's Raft status.
     pub fn status(&self) -> watch::Receiver<RaftStatus> {
         self.status.clone()
+    }
+
+    /// Returns this node's Raft status now. The watched one follows a moment later.
+    pub(crate) fn current_status(&self) -> RaftStatus {
+        RaftStatus::of(&self.member)
+    }
+
+    /// Returns whether this node has learnt that it was removed from its cluster.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.member.is_removed()
     }
 
     /// Returns the last log index stored when this process started. Every decision up to it was made for an earlier
@@ -289,6 +312,9 @@ impl RaftHandle {
                 return Err(Error::NotMember {
                     why: "it has not joined yet; see its log for what it is waiting for".to_owned(),
                 });
+            }
+            if self.is_removed() {
+                return Err(Error::NotMember { why: REMOVED.to_owned() });
             }
             let attempt = tokio::select! {
                 attempt = timeout_at(deadline, self.ask_once(ask, hint.take(), turn)) => attempt,

@@ -87,8 +87,14 @@ impl Member {
     /// Answers as the leader, within [`ATTEMPT_TIMEOUT_MS`] for everything but a removal.
     pub(super) async fn answer(self: &Arc<Self>, ask: LeaderRequest) -> LeaderResponse {
         match ask {
+            // Every read and write sends appends, which would renew the lease that this node is giving up.
+            LeaderRequest::Propose(_) | LeaderRequest::ReadIndex if self.is_yielding() => not_leader(None),
             LeaderRequest::Propose(proposal) => self.write(proposal).await,
             LeaderRequest::ReadIndex => self.read_index().await,
+            LeaderRequest::RemoveNode { id, .. } if id == self.me().node_id && self.is_drained(id) => {
+                self.step_down().await;
+                not_leader(None)
+            }
             LeaderRequest::RemoveNode { id, proposal } => match self.drop_member(id).await {
                 Ok(()) => self.write(proposal).await,
                 Err(answer) => answer,
@@ -105,6 +111,10 @@ impl Member {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
         metrics.state == ServerState::Leader && metrics.running_state.is_ok()
+    }
+
+    fn is_drained(&self, id: NodeId) -> bool {
+        self.state().nodes().get(&id).is_some_and(|node| node.draining)
     }
 
     async fn write(&self, proposal: Proposal) -> LeaderResponse {
@@ -170,6 +180,14 @@ impl Member {
             return Err(Status::failed_precondition(why));
         }
         self.check_name(&joiner.node).await?;
+        // A living node that has just left the quorum would otherwise return before it has left the state.
+        if self.is_drained(joiner.node.id) {
+            let name = &joiner.node.name;
+            return Err(Status::failed_precondition(format!(
+                "`{name}` is being retired: finish that with `wsctl node retire {name}`, or keep it with `wsctl node \
+                 undrain {name}`"
+            )));
+        }
         self.request_adoption(&joiner.node).await?;
         let proposal = Proposal {
             request_id: String::new(),

@@ -1,6 +1,9 @@
 //! The running parts of this node that services, handle and driver share.
 
-use std::sync::{Arc, Mutex, Once, PoisonError, atomic::AtomicBool};
+use std::sync::{
+    Arc, Mutex, Once, PoisonError,
+    atomic::{AtomicBool, Ordering},
+};
 
 use tokio::sync::watch;
 use tonic::Status;
@@ -40,6 +43,8 @@ pub(super) struct Member {
     pub(super) intake: Intake,
     /// This node sends no heartbeats, so that another is elected.
     pub(super) is_silent: AtomicBool,
+    /// A member has reported that this node was removed. Its own log usually ends before that entry.
+    pub(super) was_told_of_removal: AtomicBool,
 }
 
 impl Member {
@@ -76,6 +81,16 @@ impl Member {
         membership.nodes().filter(|(id, _)| **id != me).map(|(id, node)| (*id, address(*id, &node.addr))).collect()
     }
 
+    /// Returns the id that operators, Kafka and the relay see. A recovery keeps it, and a restore takes the backup's.
+    pub(super) fn public_cluster_id(&self) -> ClusterId {
+        let stored = self.state.borrow().cluster_id().clone();
+        if stored.0.is_empty() { lineage::origin(&self.me().cluster_id) } else { stored }
+    }
+
+    pub(super) fn is_removed(&self) -> bool {
+        self.was_told_of_removal.load(Ordering::Relaxed)
+    }
+
     pub(super) fn leader(&self) -> Option<NodeId> {
         self.raft.metrics().borrow().current_leader
     }
@@ -106,9 +121,9 @@ impl Member {
             return Err(format!("node `{}` does not belong to a cluster yet", me.name));
         }
         let cluster = ClusterId(envelope.cluster_id.clone());
-        // The relay names the id in the cluster state, which a recovery keeps.
+        // The relay names the id in the cluster state.
         let is_of_member =
-            || cluster == lineage::origin(&me.cluster_id) && self.state().nodes().contains_key(&envelope.from_node);
+            || cluster == self.public_cluster_id() && self.state().nodes().contains_key(&envelope.from_node);
         if cluster != me.cluster_id && !is_of_member() {
             self.warn_if_superseded(&cluster, envelope.from_node);
             return Err(format!("meant for cluster {}, this is cluster {}", envelope.cluster_id, me.cluster_id));

@@ -24,6 +24,7 @@ mod network;
 mod open_sled;
 mod options;
 mod peers;
+mod pre_vote;
 mod recovery;
 mod recovery_plan;
 mod seal;
@@ -44,7 +45,10 @@ pub use options::Options;
 pub use peers::{Peers, ProbeResult};
 pub use recovery::Recovery;
 pub use recovery_plan::RecoveryPlan;
+pub(crate) use recovery_plan::epoch_floor;
 pub use seal::Seal;
+pub(crate) use seal::UnsealError;
 #[doc(hidden)]
 pub use service::is_message;
 pub use status::RaftStatus;
+pub(crate) use superseded::REMOVED;

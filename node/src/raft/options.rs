@@ -95,6 +95,8 @@ impl Options {
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
             replication_lag_threshold: self.snapshot_entries.saturating_mul(2),
             max_in_snapshot_log_to_keep: self.snapshot_entries / 2,
+            // See `pre_vote`.
+            enable_elect: false,
             ..openraft::Config::default()
         };
         config.validate().map_err(|e| Error::refused(format!("the raft timeouts are inconsistent: {e}")))

@@ -53,7 +53,7 @@ pub(super) struct LostNode {
 
 /// Returns a floor above every epoch that the lost nodes have used or will use. The clock covers a floor that they
 /// raised, or a recovery that took place, without the survivor.
-pub(super) fn epoch_floor(highest_known: Epoch, now_ms: u64) -> Epoch {
+pub(crate) fn epoch_floor(highest_known: Epoch, now_ms: u64) -> Epoch {
     Epoch(highest_known.0.saturating_add(MISSED_ENTRIES_MAX).max(now_ms))
 }
 
@@ -89,6 +89,7 @@ pub(super) fn describe_change(command: &Command) -> Option<String> {
         Command::SetTarget { name, .. } => ("pause, stop or resume connector", name),
         Command::CreateToken { name, .. } => ("create token", name),
         Command::RevokeToken { name } => ("revoke token", name),
+        Command::Restore(batch) => ("restore a backup of cluster", &batch.cluster_id.0),
         _ => return None,
     };
     Some(format!("{what} {}", name.escape_debug()))

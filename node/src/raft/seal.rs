@@ -26,7 +26,7 @@ struct Key {
 
 /// The reason why stored data cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum UnsealError {
+pub(crate) enum UnsealError {
     #[error(
         "the store is encrypted with a key that this node does not have: set secrets.store_key to the key that was used; it may list \
          several keys, one per line, of which the first encrypts"
@@ -38,8 +38,8 @@ pub(super) enum UnsealError {
 
 /// Decrypted data.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Unsealed {
-    pub(super) plain: Vec<u8>,
+pub(crate) struct Unsealed {
+    pub(crate) plain: Vec<u8>,
     /// It was not sealed with the current key: with an older one, or not at all.
     pub(super) is_outdated: bool,
 }
@@ -54,8 +54,13 @@ impl Seal {
         !self.keys.is_empty()
     }
 
+    /// Returns whether the data claims to be encrypted. [`Self::open`] accepts other data unchecked.
+    pub(crate) fn is_sealed(stored: &[u8]) -> bool {
+        stored.first() == Some(&SEALED)
+    }
+
     /// Encrypts data for storage at `location`. It can be decrypted only with the same `location`.
-    pub(super) fn seal<'a>(&self, location: &[u8], plain: &'a [u8]) -> Cow<'a, [u8]> {
+    pub(crate) fn seal<'a>(&self, location: &[u8], plain: &'a [u8]) -> Cow<'a, [u8]> {
         let Some(key) = self.keys.first() else { return Cow::Borrowed(plain) };
         let mut text = plain.to_vec();
         let nonce = key.cipher.seal_in_place_append_tag(Aad::from(location), &mut text);
@@ -67,7 +72,7 @@ impl Seal {
     ///
     /// # Errors
     /// When it is sealed with an unknown key, or fails authentication.
-    pub(super) fn open(&self, location: &[u8], stored: Vec<u8>) -> Result<Unsealed, UnsealError> {
+    pub(crate) fn open(&self, location: &[u8], stored: Vec<u8>) -> Result<Unsealed, UnsealError> {
         let Some((&SEALED, rest)) = stored.split_first() else {
             return Ok(Unsealed { plain: stored, is_outdated: self.has_keys() });
         };

@@ -19,7 +19,7 @@ use super::{
     caller::Caller,
     leader::{Joiner, LeaderRequest, LeaderResponse},
     member::Member,
-    type_config::TypeConfig,
+    type_config::{TypeConfig, Vote},
 };
 use crate::model::{
     ids::{ClusterId, NodeId},
@@ -50,12 +50,21 @@ impl RaftRpc {
         self.0.check(request.extensions().get(), request.get_ref().envelope.as_ref())?;
         decode(&request.get_ref().body)
     }
+
+    /// Notes a leader's message on arrival, unless its term has ended.
+    fn note_leader(&self, vote: &Vote) {
+        if *vote >= *self.0.network.saved_vote.borrow() {
+            self.0.network.contacts.note_leader_heard();
+        }
+    }
 }
 
 #[tonic::async_trait]
 impl RaftService for RaftRpc {
     async fn append_entries(&self, request: Request<RaftRequest>) -> Result<Response<RaftResponse>, Status> {
-        let answer = self.0.raft.append_entries(self.open(request)?).await.map_err(stopped)?;
+        let rpc: AppendEntriesRequest<TypeConfig> = self.open(request)?;
+        self.note_leader(&rpc.vote);
+        let answer = self.0.raft.append_entries(rpc).await.map_err(stopped)?;
         Ok(Response::new(RaftResponse { body: encode(&answer)? }))
     }
 
@@ -65,7 +74,9 @@ impl RaftService for RaftRpc {
     }
 
     async fn install_snapshot(&self, request: Request<RaftRequest>) -> Result<Response<RaftResponse>, Status> {
-        let answer = match self.0.raft.install_snapshot(self.open(request)?).await {
+        let rpc: InstallSnapshotRequest<TypeConfig> = self.open(request)?;
+        self.note_leader(&rpc.vote);
+        let answer = match self.0.raft.install_snapshot(rpc).await {
             Ok(done) => Ok(done),
             Err(RaftError::APIError(mismatch)) => Err::<_, InstallSnapshotError>(mismatch),
             Err(RaftError::Fatal(fatal)) => return Err(Status::unavailable(fatal.to_string())),
@@ -86,6 +97,7 @@ impl MembershipService for MembershipRpc {
         self.0.check_caller(request.extensions().get(), Caller::Unnamed)?;
         let me = self.0.me();
         let Envelope { cluster_id, to_node, from_node, .. } = request.into_inner().envelope.unwrap_or_default();
+        let is_caller_removed = cluster_id == me.cluster_id.0 && self.0.state().is_removed(from_node);
         self.0.warn_if_superseded(&ClusterId(cluster_id), from_node);
         if to_node != 0 && to_node != me.node_id {
             return Err(Status::failed_precondition(format!("meant for node {to_node}, this is node {}", me.node_id)));
@@ -98,6 +110,8 @@ impl MembershipService for MembershipRpc {
             release: env!("CARGO_PKG_VERSION").to_owned(),
             speaks_min: SUPPORTED_VERSIONS.min,
             speaks_max: SUPPORTED_VERSIONS.max,
+            has_leader: self.0.has_leader(),
+            is_caller_removed,
         }))
     }
 

@@ -1,11 +1,11 @@
 //! This node's Raft status, as one small value for other modules.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
 use openraft::{ServerState, error::Fatal};
 use tokio::sync::watch;
 
-use super::{error::Error, lineage, member::Member};
+use super::{error::Error, member::Member};
 use crate::model::ids::{ClusterId, NodeId};
 
 /// This node's view of Raft; it may be stale on a node that others cannot reach.
@@ -29,23 +29,18 @@ pub struct RaftStatus {
 impl RaftStatus {
     pub(super) fn of(member: &Member) -> Self {
         let me = member.me();
-        let metrics = member.raft.metrics();
-        let metrics = metrics.borrow();
-        // openraft's own record lacks the heartbeats that are filled in during a long append.
-        let within = Duration::from_millis(2 * member.options.election_ms.1);
-        let follows = |id: &&NodeId| **id == me.node_id || member.network.contacts.has_accepted(**id, within);
-        let is_followed = |voters: &BTreeSet<NodeId>| 2 * voters.iter().filter(follows).count() > voters.len();
+        let metrics = member.raft.metrics().borrow().clone();
         let quorums = metrics.membership_config.membership().get_joint_config();
-        let has_quorum = || quorums.iter().all(is_followed);
+        let is_working = |&leader: &NodeId| !member.is_removed() && (leader != me.node_id || member.is_followed());
         Self {
             node_id: me.node_id,
-            leader: metrics.current_leader.filter(|&leader| leader != me.node_id || has_quorum()),
+            leader: metrics.current_leader.filter(is_working),
             is_leader: metrics.state == ServerState::Leader && metrics.running_state.is_ok(),
             term: metrics.current_term,
             last_log_index: metrics.last_log_index.unwrap_or(0),
             applied_index: metrics.last_applied.map_or(0, |id| id.index),
             voters: metrics.membership_config.voter_ids().filter(|id| quorums.iter().all(|q| q.contains(id))).collect(),
-            cluster_id: lineage::origin(&me.cluster_id),
+            cluster_id: member.public_cluster_id(),
         }
     }
 

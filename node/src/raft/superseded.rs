@@ -1,7 +1,7 @@
-//! Stops a node whose cluster has been recovered without it (docs/adr/0034). The nodes that were given up may still
-//! have a quorum among themselves, so each node keeps asking the other members which cluster they belong to.
+//! Finds out that this node is no longer a member. It was removed, or its cluster was recovered without it, which stops
+//! it (docs/adr/0034). Nobody calls such a node, so each node keeps asking the other members.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use futures_util::future::try_join_all;
 use tokio::time::sleep;
@@ -13,6 +13,10 @@ use crate::model::{connector::NodeRecord, ids::ClusterId};
 const HELLO_TIMEOUT_MS: u64 = 500;
 /// Pause between two hello requests. The members are asked in turn, so the load does not grow with the cluster.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The explanation in a removed node's log, probes and responses.
+pub(crate) const REMOVED: &str = "it was removed from the cluster, and its data directory cannot rejoin: stop it for \
+                                  good, or start it with an empty data directory to join as a new node";
 
 impl Member {
     /// Asks all other members at once.
@@ -54,6 +58,9 @@ impl Member {
     /// Any node at the member's address counts: a replacement usually takes it over.
     async fn ask_for_recovery(&self, node: &NodeRecord) -> Result<(), Error> {
         let Ok(hello) = self.peers.hello(&node.internal_address, HELLO_TIMEOUT_MS).await else { return Ok(()) };
+        if hello.is_caller_removed && !self.was_told_of_removal.swap(true, Ordering::Relaxed) {
+            tracing::error!(told_by = hello.name, "raft.removed: this node takes no part, because {REMOVED}");
+        }
         let theirs = ClusterId(hello.cluster_id);
         if !lineage::supersedes(&theirs, &self.me().cluster_id) {
             return Ok(());

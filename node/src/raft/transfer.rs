@@ -5,8 +5,12 @@
 //! `LeaderRequest::Yield` stops its heartbeats only while that request is open, whatever happens to the requesting node. No data
 //! path waits for a leader.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
+use openraft::ServerState;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{error::Error, handle::RaftHandle, leader::LeaderRequest, member::Member};
@@ -15,7 +19,9 @@ use super::{error::Error, handle::RaftHandle, leader::LeaderRequest, member::Mem
 const SLACK_MS: u64 = 40;
 /// An election takes two syncs and a round trip.
 const ELECTED_MS_MAX: u64 = 1_000;
-/// Several attempts are needed because a command that the leader accepts meanwhile renews its lease.
+/// Allows for the longest wait of `pre_vote`, and the election.
+const STEP_DOWN_SLACK: Duration = Duration::from_secs(4);
+/// Several attempts are needed because a command that is still being replicated renews the lease.
 const ATTEMPTS_MAX: usize = 3;
 
 /// A guard that suppresses the leader's heartbeats until it is dropped.
@@ -39,6 +45,20 @@ pub(super) async fn keep_silent(member: Arc<Member>) {
     let limit = Duration::from_millis(member.options.election_ms.1 + SLACK_MS + ELECTED_MS_MAX);
     let _silence = Silence::begin(member);
     sleep(limit).await;
+}
+
+impl Member {
+    /// Returns whether this node leads, and is silent so that another is elected.
+    pub(super) fn is_yielding(&self) -> bool {
+        self.is_silent.load(Ordering::Relaxed) && self.leads() && !self.addresses().is_empty()
+    }
+
+    /// Stays silent until any other node is elected, or should have been.
+    pub(super) async fn step_down(self: &Arc<Self>) {
+        let (_silence, mut metrics) = (Silence::begin(self.clone()), self.raft.metrics());
+        let replaced = async { drop(metrics.wait_for(|now| now.state != ServerState::Leader).await) };
+        let _ = timeout(3 * self.lease() + STEP_DOWN_SLACK, replaced).await;
+    }
 }
 
 impl RaftHandle {

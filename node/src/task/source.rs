@@ -66,8 +66,10 @@ pub(super) async fn run(attempt: &Attempt<'_>, source: &dyn Source) -> Result<()
 /// Makes this task the only one that can commit offsets for its source partitions, and reads those.
 async fn take_over(attempt: &Attempt<'_>) -> Result<Log, TaskError> {
     let Attempt { runner, spec, kafka, context, .. } = attempt;
-    let generation = format!("{}/{}", context.cluster, runner.connector.configured);
-    let transactional_id = format!("twinfeed.{}.{}/{}", context.cluster, runner.id, runner.connector.configured);
+    // With the floor, it also grows across a recovery or a restore.
+    let configured = runner.raft.state().borrow().epoch_at(runner.connector.configured).0;
+    let generation = format!("{}/{configured}", context.cluster);
+    let transactional_id = format!("twinfeed.{}.{}/{configured}", context.cluster, runner.id);
     let me = ProducerIdentity { transactional_id, generation };
     let default_topic = || SourceOffsets::default_topic(runner.raft.state().borrow().cluster_name());
     let topic = spec.offsets_topic.clone().unwrap_or_else(default_topic);
@@ -78,6 +80,12 @@ async fn take_over(attempt: &Attempt<'_>) -> Result<Log, TaskError> {
         let topics = known.iter().map(AsRef::as_ref).chain([offsets.topic()]);
         let producer = TaskProducer::open(&options, Some(&me.transactional_id), topics)?;
         let stored = offsets.read()?;
+        if let Some(later) = stored.producers().find_map(|listed| listed.supersedes(&me)) {
+            return Err(TaskError::Fenced(format!(
+                "epoch {later} has taken over the offsets: the connector has changed, or its cluster was restored or \
+                 recovered elsewhere; if this cluster is the current one, set cluster.epoch_floor to that epoch"
+            )));
+        }
         if !stored.producers().any(|listed| listed == me) {
             producer.write(&[offsets.producer_record(&stored, &me, true)])?;
         }

@@ -2,9 +2,11 @@
 //! Used from the command line, by the demo and by the chaos tests. Node code does not import them.
 
 pub mod book;
+pub mod compare;
 pub mod demo;
 pub mod feed;
 pub mod own_message;
 pub mod pattern;
+pub mod shell;
 pub mod tls;
 pub mod verify;

@@ -122,6 +122,7 @@ fn needed(path: &str) -> Option<(Role, bool)> {
         "ListTokens" | "CreateToken" | "RevokeToken" | "RemoveNode" | "UpgradeCluster" | "SetLogLevel" => {
             Some((Role::Admin, true))
         }
+        "RetireNode" | "BackUpCluster" | "RestoreCluster" => Some((Role::Admin, true)),
         "DrainNode" | "UndrainNode" | "LeadCluster" => Some((Role::Operate, true)),
         _ if read_prefixes.iter().any(|prefix| name.starts_with(prefix)) => Some((Role::Read, false)),
         _ => Some((Role::Operate, false)),

@@ -19,6 +19,7 @@ use twinfeed_chaos::{
 };
 
 use super::page::{Block, Page, Step};
+use crate::connect_rest::worker::Worker;
 
 const MACHINES: usize = 3;
 const SETTLE_MAX: Duration = Duration::from_secs(60);
@@ -28,6 +29,8 @@ const TOKEN: &str = "root-token-of-these-machines";
 const COMMAND_MAX: Duration = Duration::from_secs(150);
 /// Time from the first output of a command that runs until Ctrl-C to its SIGINT.
 const WATCHED_FOR: Duration = Duration::from_secs(1);
+/// Kafka Connect's address in the pages.
+const CONNECT: &str = "connect:8083";
 /// The file that `wsctl connector create --from-file connector.json` reads.
 const CONNECTOR_JSON: &str = r#"{
   "name": "btc-trades",
@@ -49,6 +52,8 @@ pub(crate) struct Machines {
     kept: Vec<Running>,
     admin: Admin,
     feed: Feed,
+    /// Kafka Connect with the connector `quotes`, for the pages that call it.
+    connect: Option<Worker>,
     kafka: String,
     dir: TempDir,
 }
@@ -64,8 +69,16 @@ impl Machines {
         let options = FeedOptions { rate: Some(200), ..FeedOptions::default() };
         let feed = Feed::start(dir.path(), IpAddr::V4(Ipv4Addr::LOCALHOST), &options)?;
         let kafka = Broker::shared().bootstrap().to_owned();
-        let mut machines =
-            Self { net, nodes: (0..MACHINES).map(|_| None).collect(), kept: Vec::new(), admin, feed, kafka, dir };
+        let mut machines = Self {
+            net,
+            nodes: (0..MACHINES).map(|_| None).collect(),
+            kept: Vec::new(),
+            admin,
+            feed,
+            connect: None,
+            kafka,
+            dir,
+        };
         let toml = setup.blocks.iter().find(|block| block.language == "toml").context("the page has no node.toml")?;
         (1..=MACHINES).try_for_each(|n| std::fs::create_dir(machines.home(n)))?;
         let steps = setup.blocks.iter().filter(|block| block.runs()).flat_map(Block::steps);
@@ -90,8 +103,10 @@ impl Machines {
     }
 
     /// Pairs of a text in the pages and its replacement in this test.
-    fn stand_ins(&self) -> [(&'static str, String); 7] {
+    fn stand_ins(&self) -> [(&'static str, String); 9] {
         [
+            (CONNECT, self.connect.as_ref().map_or(CONNECT, |worker| &worker.address).to_owned()),
+            ("sleep 3600", "sleep 10".to_owned()),
             ("./dev demo", "twinfeed demo".to_owned()),
             ("10.0.0.11:9092,10.0.0.12:9092,10.0.0.13:9092", self.kafka.clone()),
             ("10.0.0.11:9092", self.kafka.clone()),
@@ -109,12 +124,12 @@ impl Machines {
     /// Resets to the state in which a page starts: three nodes, and the connector `trades` unless the page creates it.
     pub(crate) fn begin(&mut self, page: &Page) -> Result<()> {
         self.kept.clear();
-        for n in 1..=MACHINES {
-            if self.nodes[n - 1].is_none() {
-                self.renew(n, "twinfeed node --config node.toml")?;
-            }
+        self.replace_removed()?;
+        self.connect = None;
+        if page.blocks.iter().filter(|block| block.runs()).flat_map(Block::steps).any(|it| it.command.contains(CONNECT))
+        {
+            self.start_connect()?;
         }
-        self.wait_settled()?;
         let names = self.succeed("wsctl -q connector ls -o name")?;
         for name in names.lines().filter_map(|line| line.strip_prefix("connector/")) {
             self.succeed(&format!("wsctl connector delete {name} --yes"))?;
@@ -126,6 +141,25 @@ impl Machines {
             self.succeed("wsctl wait connector/trades --for=redundant")?;
         }
         Ok(())
+    }
+
+    fn replace_removed(&mut self) -> Result<()> {
+        for n in 1..=MACHINES {
+            if self.nodes[n - 1].is_none() {
+                self.renew(n, "twinfeed node --config node.toml")?;
+            }
+        }
+        self.wait_settled()
+    }
+
+    fn start_connect(&mut self) -> Result<()> {
+        self.connect = Some(Worker::start(&self.kafka)?);
+        let config = CONNECTOR_JSON.replace("btc-trades", "quotes");
+        self.succeed(&format!(
+            "curl -fsS -H 'Content-Type: application/json' -d '{config}' http://{CONNECT}/connectors"
+        ))?;
+        let task = format!("curl -fsS http://{CONNECT}/connectors/quotes/tasks/0/status | grep RUNNING");
+        wait_for("Connect's task", SETTLE_MAX, || self.succeed(&task).ok()).map(drop)
     }
 
     /// Runs a command on the first machine, and returns its exit code and output.
@@ -145,6 +179,15 @@ impl Machines {
                 let status = self.admin.status().ok()?;
                 status.members.iter().any(|member| member.name == format!("n{n}") && !member.up).then_some(())
             })?;
+        }
+        if let Some(retired) = bare.strip_prefix("wsctl node retire n") {
+            // The examples that follow need three nodes.
+            let n: usize = retired.split(' ').next().unwrap_or_default().parse().context("which node?")?;
+            self.replace_removed()?;
+            let printed = self.succeed(bare)?;
+            drop(self.nodes[n - 1].take());
+            self.replace_removed()?;
+            return Ok((0, printed));
         }
         if bare.starts_with("wsctl connector restart ") {
             // A restart is refused while only one subscription is up, as happens briefly after the previous example.
@@ -237,6 +280,7 @@ impl Machines {
         shell.env("TWINFEED_LISTEN__ADMIN", format!("{}.{machine}:9090", self.net));
         shell.env("TWINFEED_LISTEN__HTTP", format!("{}.{machine}:9464", self.net));
         shell.env("TWINFEED_ACCESS__ROOT_TOKEN", TOKEN).env("TWINFEED_ACCESS__METRICS", "open");
+        shell.env("TWINFEED_SECRETS__BACKUP_KEY", "backup-key-of-these-machines");
         shell.env("WSCTL_TOKEN", TOKEN).env("WSCTL_CONFIG", self.home(machine).join("contexts.json"));
         Ok(shell)
     }

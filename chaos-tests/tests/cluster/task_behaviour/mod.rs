@@ -1,5 +1,6 @@
 //! What file and database connectors do, driven through Kafka Connect's REST API and its configuration files.
 
+mod backup;
 mod bad_records;
 mod environment;
 mod examples;

@@ -1,9 +1,12 @@
 //! `wsctl cluster`: the members and the state of the Raft group.
 
+mod backup;
 pub(crate) mod members;
 mod status;
 mod transfer;
 mod upgrade;
+
+use std::path::PathBuf;
 
 use clap::Subcommand;
 use twinfeed_proto::admin::{ListMembersRequest, Member, cluster_service_client::ClusterServiceClient};
@@ -33,6 +36,23 @@ pub(crate) enum Command {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Save the connectors, their offsets and the tokens, encrypted with the nodes' `secrets.backup_key`
+    #[command(after_help = "Examples:\n  wsctl cluster backup twinfeed.backup")]
+    Backup {
+        /// File to write, or - for stdout
+        file: PathBuf,
+    },
+    /// Add what the cluster lacks of a backup, and take the topics over from the cluster that made it
+    #[command(
+        after_help = "Examples:\n  wsctl cluster restore twinfeed.backup --dry-run\n  wsctl cluster restore twinfeed.backup --yes"
+    )]
+    Restore {
+        /// File to read, or - for stdin
+        file: PathBuf,
+        /// Show what would be done, without changing anything
+        #[arg(long)]
+        dry_run: bool,
+    },
 }
 
 pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result<(), Error> {
@@ -41,6 +61,8 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
         Command::Status => status::run(invocation).await,
         Command::TransferLeader { node } => transfer::run(invocation, node).await,
         Command::Upgrade { dry_run } => upgrade::run(invocation, dry_run).await,
+        Command::Backup { file } => backup::back_up(invocation, &file).await,
+        Command::Restore { file, dry_run } => backup::restore(invocation, &file, dry_run).await,
     }
 }
 

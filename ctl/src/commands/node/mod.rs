@@ -3,6 +3,7 @@
 mod drain;
 mod loglevel;
 mod remove;
+mod retire;
 mod undrain;
 
 use clap::Subcommand;
@@ -40,6 +41,13 @@ pub(crate) enum Command {
         #[arg(add = completion::nodes())]
         node: String,
     },
+    /// Drain a running node and remove it permanently, to scale the cluster down
+    #[command(after_help = "Examples:\n  wsctl node retire n2 --yes")]
+    Retire {
+        /// Name of the node
+        #[arg(add = completion::nodes())]
+        node: String,
+    },
 }
 
 pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result<(), Error> {
@@ -49,6 +57,7 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
         Command::Undrain { node } => undrain::run(invocation, node).await,
         Command::Loglevel(arguments) => loglevel::run(invocation, arguments).await,
         Command::Remove { node } => remove::run(invocation, node).await,
+        Command::Retire { node } => retire::run(invocation, node).await,
     }
 }
 

@@ -8,6 +8,7 @@ mod convert;
 mod deadline;
 mod feeds;
 mod layer;
+mod maintenance;
 mod paging;
 mod status;
 mod tap;
@@ -20,12 +21,13 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, service::Routes, transport::Server};
 use tonic_health::{ServingStatus, server::HealthReporter};
 use twinfeed_proto::{
-    DESCRIPTOR_SET,
+    BACKUP_BYTES_MAX, DESCRIPTOR_SET,
     admin::{
         access_service_server::{AccessServiceServer, SERVICE_NAME as ACCESS_SERVICE},
         cluster_service_server::{ClusterServiceServer, SERVICE_NAME as CLUSTER_SERVICE},
         connector_service_server::{ConnectorServiceServer, SERVICE_NAME as CONNECTOR_SERVICE},
         feed_service_server::{FeedServiceServer, SERVICE_NAME as FEED_SERVICE},
+        maintenance_service_server::{MaintenanceServiceServer, SERVICE_NAME as MAINTENANCE_SERVICE},
     },
 };
 use twinfeed_wire::Listener;
@@ -69,6 +71,7 @@ impl Admin {
             .add_service(cluster)
             .add_service(access)
             .add_service(FeedServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
+            .add_service(MaintenanceServiceServer::new(self.clone()).max_decoding_message_size(BACKUP_BYTES_MAX))
             .add_service(health_service)
             .add_service(reflection().build_v1()?)
             .add_service(reflection().build_v1alpha()?);
@@ -104,6 +107,7 @@ impl Admin {
             health.set_service_status(CLUSTER_SERVICE, serving).await;
             health.set_service_status(ACCESS_SERVICE, serving).await;
             health.set_service_status(FEED_SERVICE, serving).await;
+            health.set_service_status(MAINTENANCE_SERVICE, serving).await;
             if raft.changed().await.is_err() {
                 // Raft has stopped and reports that itself; this task must not be the one to end the node.
                 std::future::pending::<()>().await;
@@ -132,5 +136,6 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         .with_service_name(CLUSTER_SERVICE)
         .with_service_name(ACCESS_SERVICE)
         .with_service_name(FEED_SERVICE)
+        .with_service_name(MAINTENANCE_SERVICE)
         .with_service_name("grpc.health.v1.Health")
 }

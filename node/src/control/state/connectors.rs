@@ -108,10 +108,9 @@ impl State {
         if let Some(shared) = self.shared_writer(config) {
             return shared.clone();
         }
-        // Named after its first connector, which may be deleted and recreated while the writer still exists. The suffix is
-        // unique: connector names have no slash, and no two entries have the same index.
+        // Named after its first connector, which may be deleted and recreated while the writer still exists.
         let id = WriterId(name.to_owned());
-        if self.writers.contains_key(&id) { WriterId(format!("{name}/{log_index}")) } else { id }
+        if self.writers.contains_key(&id) { self.unused_writer_id(name, log_index) } else { id }
     }
 
     pub(super) fn members<'a>(&'a self, writer: &'a Writer) -> impl DoubleEndedIterator<Item = &'a Arc<Connector>> {

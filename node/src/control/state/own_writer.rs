@@ -7,7 +7,6 @@ use super::{State, refused};
 use crate::model::{
     command::{Command, Outcome},
     connector::{Config, Connector, TargetState, Writer},
-    ids::WriterId,
     version::WRITER_MOVES_VERSION,
 };
 
@@ -47,11 +46,11 @@ impl State {
 
     pub(super) fn move_to_own_writer(&mut self, log_index: u64, name: &str, command: &Command) -> Outcome {
         let is_due = self.due_move(name).as_ref() == Some(command);
+        // No earlier writer can have had this id, so no producer with it is left anywhere.
+        let own = self.unused_writer_id(name, log_index);
         let Some(connector) = self.connectors.get_mut(name).filter(|_| is_due) else {
             return refused(format!("`{name}` has changed since its owner prepared the move"));
         };
-        // No earlier writer can have had this id, so no producer with it is left anywhere.
-        let own = WriterId(format!("{name}/{log_index}"));
         let former = std::mem::replace(&mut Arc::make_mut(connector).writer, own.clone());
         if let Some(mut shared) = self.writers.remove(&former) {
             shared.connectors.retain(|other| other != name);

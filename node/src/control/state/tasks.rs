@@ -96,7 +96,7 @@ impl State {
     }
 
     /// Sets the number of tasks. Those that remain stay on their nodes, unless the connector is tied to another one.
-    fn lay_out(&mut self, name: &str, layout: &TaskLayout) {
+    pub(super) fn lay_out(&mut self, name: &str, layout: &TaskLayout) {
         let kept = self.tasks.remove(name).filter(|before| before.node == layout.node);
         let mut assignments = kept.map(|before| before.assignments).unwrap_or_default();
         assignments.resize(layout.count as usize, None);
@@ -135,7 +135,7 @@ impl State {
     }
 }
 
-fn check_layout(layout: &TaskLayout) -> Result<(), Outcome> {
+pub(super) fn check_layout(layout: &TaskLayout) -> Result<(), Outcome> {
     if (1..=TASKS_PER_CONNECTOR_MAX).contains(&layout.count) {
         return Ok(());
     }

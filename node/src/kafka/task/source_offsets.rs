@@ -37,8 +37,17 @@ const SEGMENT_BYTES: usize = 4 << 20;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ProducerIdentity {
     pub(crate) transactional_id: String,
-    /// The same for all tasks that divide the source partitions by one rule.
+    /// `CLUSTER/EPOCH`, the same for all tasks that divide the source partitions by one rule.
     pub(crate) generation: String,
+}
+
+impl ProducerIdentity {
+    /// Returns the epoch of its generation if that is later than the other's. Different clusters have no order.
+    pub(crate) fn supersedes(&self, other: &Self) -> Option<u64> {
+        let ((cluster, epoch), theirs) = (self.generation.rsplit_once('/')?, other.generation.rsplit_once('/')?);
+        let epoch = epoch.parse().ok()?;
+        (cluster == theirs.0 && epoch > theirs.1.parse::<u64>().ok()?).then_some(epoch)
+    }
 }
 
 /// The place of one connector's offsets.
