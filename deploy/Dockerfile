@@ -1,23 +1,32 @@
 # The Twinfeed image: the node, its tools and `wsctl`. To build from source:
-#   docker build -f deploy/Dockerfile -t twinfeed:local .
+#   docker build -f deploy/Dockerfile -t twinfeed:local --build-arg TWINFEED_COMMIT="$(git rev-parse --short HEAD)" .
 # To package existing binaries without compiling, from a directory that contains `twinfeed` and `wsctl`:
 #   docker build -f deploy/Dockerfile -t twinfeed:local --target prebuilt DIR
 # By default it runs a single-node cluster. Configure it with TWINFEED_... variables or a mounted file.
 ARG DEBIAN=debian:bookworm-slim
 ARG RUST=rust:1.95-bookworm
 
+# Only the bundle is copied from this stage: the package would bring OpenSSL's programs and libraries.
+FROM ${DEBIAN} AS certificates
+# hadolint ignore=DL3008
+RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+
 FROM ${DEBIAN} AS runtime
 ARG VERSION=0.1.0
-ARG REVISION=unknown
+ARG TWINFEED_COMMIT=unknown
 LABEL org.opencontainers.image.title="Twinfeed" \
       org.opencontainers.image.description="Streams WebSocket feeds into Kafka, reading each twice and writing each message once" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
-      org.opencontainers.image.revision="${REVISION}"
+      org.opencontainers.image.revision="${TWINFEED_COMMIT}"
 # A new volume inherits the owner and mode of its mount point. Everything else may be read-only.
 RUN groupadd --gid 65532 twinfeed \
  && useradd --no-log-init --uid 65532 --gid twinfeed --home-dir /var/lib/twinfeed --no-create-home --shell /usr/sbin/nologin twinfeed \
  && install --directory --owner=twinfeed --group=twinfeed --mode=0700 /var/lib/twinfeed
+COPY --from=certificates /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+# For brokers, librdkafka finds the bundle by itself. For an OAuth token server it uses the default of the linked OpenSSL,
+# which is a directory that this image lacks.
+ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 ENV TWINFEED_DATA_DIR=/var/lib/twinfeed \
     TWINFEED_LISTEN__HTTP=0.0.0.0:9464 \
     TWINFEED_ACCESS__METRICS=open
@@ -40,6 +49,8 @@ WORKDIR /src
 # rust-toolchain.toml is excluded: it would make rustup download a toolchain other than the image's.
 COPY . .
 ENV CARGO_PROFILE_RELEASE_STRIP=symbols
+# Shown by `twinfeed --version`.
+ARG TWINFEED_COMMIT=unknown
 RUN cargo build --locked --release --package twinfeed-node --package twinfeed-ctl --bin twinfeed --bin wsctl
 
 FROM runtime

@@ -5,12 +5,16 @@
 #
 #   deploy/images.sh                    compile Twinfeed in a container
 #   deploy/images.sh --binaries DIR     use stripped copies of `twinfeed` and `wsctl` from DIR
+#   deploy/images.sh --only-twinfeed    leave out Kafka and PostgreSQL
 #
+# TWINFEED_IMAGE names Twinfeed's image; the default is twinfeed:local.
 # DEBIAN_MIRROR sets the mirror for debootstrap; the default is the first one in this machine's apt sources. The usual
 # proxy variables apply. Building the base image needs root and debootstrap; the Kafka image needs mvn, or jars in JARS.
 # Exit code 69: an image can be neither pulled nor built on this machine.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=deploy/package/build.sh
+source "$here/package/build.sh"
 
 debian=debian:bookworm-slim
 kafka=apache/kafka:4.3.0
@@ -61,23 +65,11 @@ build() {
   docker build "${arguments[@]}" "$@" >"$log" 2>&1
 }
 
-mirror() {
-  if [[ -n ${DEBIAN_MIRROR:-} ]]; then
-    printf '%s\n' "$DEBIAN_MIRROR"
-  elif command -v apt-get >/dev/null; then
-    # The first mirror that has bookworm. Other Debian releases and Ubuntu have none.
-    # shellcheck disable=SC2016
-    apt-get indextargets --format '$(REPO_URI)' 'Codename: bookworm' 'Created-By: Packages' | sed -n '1s|/$||p'
-  fi
-}
-
 build_debian() {
-  local from
   ((EUID == 0)) || unavailable "debootstrap needs root to build $debian"
   command -v debootstrap >/dev/null || unavailable "debootstrap is not installed: apt-get install debootstrap"
-  from=$(mirror)
   new_work
-  debootstrap --variant=minbase bookworm "$work/root" "${from:-http://deb.debian.org/debian}" >"$log" 2>&1 ||
+  debootstrap --variant=minbase bookworm "$work/root" "$(debian_mirror)" >"$log" 2>&1 ||
     unavailable "debootstrap failed: $(tail -n 1 "$log")"
   # As in the official slim image: no documentation, no translations, no package lists.
   rm -rf "$work"/root/var/{cache/apt,lib/apt/lists,log}/* "$work"/root/usr/share/{doc,man,info,locale}/*
@@ -105,11 +97,9 @@ build_postgres() {
 }
 
 build_twinfeed() {
-  local root revision
-  root=$(cd "$here/.." && pwd)
-  revision=$(git -C "$root" rev-parse --short HEAD 2>/dev/null || echo unknown)
+  local options=(--file "$here/Dockerfile" --build-arg VERSION="$(source_version)" --tag "$image")
   if [[ -z $1 ]]; then
-    build --file "$here/Dockerfile" --build-arg REVISION="$revision" --tag "$image" "$root" ||
+    build "${options[@]}" --build-arg TWINFEED_COMMIT="$(source_commit)" "$CHECKOUT" ||
       fail "the build of $image failed: $(tail -n 20 "$log")"
     return
   fi
@@ -119,16 +109,21 @@ build_twinfeed() {
     strip -o "$work/$binary" "$1/$binary" || fail "no usable $1/$binary"
     chmod 0755 "$work/$binary"
   done
-  build --file "$here/Dockerfile" --target prebuilt --build-arg REVISION="$revision" --tag "$image" "$work" ||
+  build "${options[@]}" --build-arg TWINFEED_COMMIT="$(binary_commit "$work/twinfeed")" --target prebuilt "$work" ||
     fail "the build of $image failed: $(tail -n 20 "$log")"
 }
 
 binaries=
+only_twinfeed=
 while (($#)); do
   case $1 in
   --binaries)
     binaries=${2:?--binaries needs a directory}
     shift 2
+    ;;
+  --only-twinfeed)
+    only_twinfeed=yes
+    shift
     ;;
   -h | --help)
     usage
@@ -140,8 +135,10 @@ done
 
 docker version >/dev/null 2>&1 || unavailable "cannot connect to a Docker engine"
 present "$debian" || build_debian
-present "$kafka" || build_kafka
-present "$postgres" || build_postgres
+if [[ -z $only_twinfeed ]]; then
+  present "$kafka" || build_kafka
+  present "$postgres" || build_postgres
+fi
 build_twinfeed "$binaries"
 size() { docker image inspect --format '{{.Size}}' "$1"; }
 above=$(($(size "$image") - $(size "$debian")))
