@@ -64,7 +64,7 @@ C_LIBRARIES = [
     CLibrary("aws-lc", "aws-lc-sys", "ISC AND Apache-2.0 AND MIT AND BSD-3-Clause", None, "aws-lc/include/openssl/base.h",
              r'#define AWSLC_VERSION_NUMBER_STRING "([\d.]+)"', "aws-lc/LICENSE"),
     CLibrary("mimalloc", "libmimalloc-sys", "MIT", None, "c_src/mimalloc/v3/include/mimalloc.h",
-             r"#define MI_MALLOC_VERSION (\d)0?(\d\d?)0?(\d\d?)\b", "c_src/mimalloc/v3/LICENSE"),
+             r"#define MI_MALLOC_VERSION (\d)(\d\d)(\d\d)\b", "c_src/mimalloc/v3/LICENSE"),
 ]  # fmt: skip
 
 # Crates that are named like bindings or declare `links`, but contain no C library.
@@ -111,7 +111,7 @@ def library_component(library: CLibrary, sources: Path, program: bytes) -> Json:
         found = re.search(r"OpenSSL (\d+\.\d+\.\d+) +\d+ \w{3} \d{4}", program.decode("latin-1"))
     if not found:
         sys.exit(f"sbom.py: cannot find the version of {library.name}; update C_LIBRARIES")
-    version = ".".join(found.groups())
+    version = re.sub(r"\b0(?=\d)", "", ".".join(found.groups()))
     purl = f"pkg:generic/{library.name}@{version}"
     component: Json = {"type": "library", "bom-ref": purl, "name": library.name, "version": version, "purl": purl}
     component["licenses"] = [{"expression": library.licence}]

@@ -168,17 +168,17 @@ tls_receives() {
 }
 
 trusts_the_system_cas() {
-  local broker=('"security.protocol" = "ssl"')
+  local brokers=('"security.protocol" = "ssl"')
   local token_server=('"security.protocol" = "sasl_plaintext"' '"sasl.mechanism" = "OAUTHBEARER"' '"sasl.oauthbearer.method" = "oidc"'
     '"sasl.oauthbearer.token.endpoint.url" = "https://127.0.0.1:9443/token"' '"sasl.oauthbearer.client.id" = "id"'
     '"sasl.oauthbearer.client.secret" = "secret"')
   inside openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1 \
     -keyout /srv/server.key -out /srv/server.crt
-  tls_receives 'alert unknown ca' "${broker[@]}"
+  tls_receives 'alert unknown ca' "${brokers[@]}"
   inside cp /srv/server.crt /usr/local/share/ca-certificates/
   inside update-ca-certificates
   # Kafka's first request names the client's software.
-  tls_receives librdkafka "${broker[@]}"
+  tls_receives librdkafka "${brokers[@]}"
   tls_receives 'POST /token' "${token_server[@]}"
   inside systemctl stop tls-server
   cp "$work/node.toml" "$root/etc/twinfeed/node.toml"
