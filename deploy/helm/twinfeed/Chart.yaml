@@ -1,0 +1,9 @@
+apiVersion: v2
+name: twinfeed
+description: Streams WebSocket feeds into Kafka, reading each twice and writing each message once
+type: application
+version: 0.1.0
+appVersion: "0.1.0"
+# The first version that deletes the volumes of scaled-down pods by default.
+kubeVersion: ">=1.27.0-0"
+keywords: [kafka, websocket, kafka-connect]
