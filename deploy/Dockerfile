@@ -24,8 +24,8 @@ RUN groupadd --gid 65532 twinfeed \
  && useradd --no-log-init --uid 65532 --gid twinfeed --home-dir /var/lib/twinfeed --no-create-home --shell /usr/sbin/nologin twinfeed \
  && install --directory --owner=twinfeed --group=twinfeed --mode=0700 /var/lib/twinfeed
 COPY --from=certificates /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-# For brokers, librdkafka finds the bundle by itself. For an OAuth token server it uses the default of the linked OpenSSL,
-# which is a directory that this image lacks.
+# librdkafka searches for the bundle only for brokers, and only if it was built with the vendored OpenSSL. Otherwise it
+# uses OpenSSL's default, a directory that this image lacks.
 ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 ENV TWINFEED_DATA_DIR=/var/lib/twinfeed \
     TWINFEED_LISTEN__HTTP=0.0.0.0:9464 \

@@ -157,7 +157,7 @@ is_removed() {
   prints '?*' inside find /var/lib/twinfeed -type f -user twinfeed
 }
 
-# Prints what a TLS server receives from a node with these Kafka properties, which name no CA.
+# tls_receives TEXT PROPERTY...: a TLS server must log the text when the node, which has a connector, uses these Kafka properties.
 tls_receives() {
   printf '%s\n' '[kafka]' 'bootstrap = "127.0.0.1:9443"' '[kafka.properties]' "${@:2}" >"$root/etc/twinfeed/node.toml"
   inside systemctl stop tls-server || true
