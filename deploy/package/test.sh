@@ -43,7 +43,7 @@ unit() { inside systemctl show --value --property "$1" twinfeed; }
 finish() {
   local status=$?
   if ((status)); then
-    tail -n 40 "$log" >&3
+    tail -n 40 "$log" >&3 || true
     [[ -z $MACHINE ]] || inside journalctl --no-pager --lines 30 >&3 || true
   fi
   # The broker stops at the end of its input.
@@ -66,7 +66,7 @@ build() {
   done
   jq -e 'all(.components[]; .name != "twinfeed-chaos" and .name != "proptest")' ./*.cdx.json
   say "built two revisions; the checksums match, and the SBOM has $(jq '.components | length' ./*.cdx.json) components"
-  lintian --allow-root --fail-on error ./*.deb >"$work/lintian" || fail "lintian: $(<"$work/lintian")"
+  TMPDIR=$work lintian --allow-root --fail-on error ./*.deb >"$work/lintian" || fail "lintian: $(<"$work/lintian")"
   say "lintian: no errors, $(grep -c '^W:' "$work/lintian" || true) warnings"
   cd "$work"
 }
