@@ -12,6 +12,8 @@ use twinfeed_test_databases::Database;
 use super::environment::{Environment, TIMEOUT, database, jdbc};
 
 const KEY: &str = "0123456789abcdef0123456789abcdef";
+/// A frame is stamped when it is read, not when it is sent.
+const GAP_SLACK_MS: u64 = 200;
 const FEED_TOKEN: &str = "the-feeds-secret";
 
 /// One Twinfeed cluster, and the admin token that it takes.
@@ -88,9 +90,6 @@ fn restore(is_old_cluster_alive: bool) {
     let revoked = old.create_token("bob", "--role read --connectors a-* --expires 9d");
     old.run("token revoke bob --yes", 0);
     assert!(old.run(&format!("cluster backup {file}"), 0).contains("4 connectors and 2 tokens"));
-    if let Some(copy) = std::env::var_os("TWINFEED_BACKUP_COPY") {
-        fs::copy(&file, copy).unwrap();
-    }
     let contents = old.contents();
     insert_and_expect(&environment, &database, 200);
     if !is_old_cluster_alive {
@@ -122,14 +121,29 @@ fn restore(is_old_cluster_alive: bool) {
     assert!(new.run(&format!("cluster restore {file} --yes"), 0).contains("restored 0 connectors and 0 tokens"));
     insert_and_expect(&environment, &database, 500);
 
+    check_stream(&new, &feed, &environment.name("feed"), is_old_cluster_alive);
+}
+
+/// Checks that a reported gap covers every missing message, and that the old cluster wrote nothing after the new one.
+fn check_stream(new: &Site, feed: &Feed, topic: &str, is_old_cluster_alive: bool) {
     feed.finish().unwrap();
-    let gaps = environment.path("events.jsonl");
-    fs::write(&gaps, new.run("-q events -o jsonl", 0)).unwrap();
-    let (bootstrap, topic) = (Broker::shared().bootstrap(), environment.name("feed"));
-    let verifier = Verifier::start_with(new.0.dir(), bootstrap, &topic, &feed, &["--gaps", &gaps, "--idle-ms", "3000"]);
+    let verifier = Verifier::start_with(new.0.dir(), Broker::shared().bootstrap(), topic, feed, &["--idle-ms", "3000"]);
     let report = verifier.unwrap().verdict(TIMEOUT).unwrap();
-    println!("{report:?}");
-    assert!(report.written > 0 && (report.duplicated, report.zombies) == (0, 0), "{report:?}");
+    let events = new.run("-q events -o jsonl", 0);
+    let gap = |event: Value| {
+        let bound = |name: &str| event["attributes"][name].as_str()?.parse::<u64>().ok();
+        Some(bound("from_ms")? - GAP_SLACK_MS..=bound("to_ms")? + GAP_SLACK_MS).filter(|_| event["kind"] == "gap")
+    };
+    let gaps: Vec<_> = events.lines().filter_map(|line| gap(line.parse().ok()?)).collect();
+    for missing in &report.missing {
+        assert!(
+            gaps.iter().any(|gap| gap.contains(&missing.from_ms) && gap.contains(&missing.to_ms)),
+            "{missing:?}: {gaps:?}"
+        );
+    }
+    assert!(report.written > 0 && report.zombies == 0, "{report:?}");
+    // A living cluster fences the new one in turn, until that has committed a record.
+    assert!(is_old_cluster_alive || (report.duplicated == 0 && !report.missing.is_empty()), "{report:?}");
 }
 
 #[test]
