@@ -27,8 +27,8 @@ Examples:
 /// Arguments of `wait`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// `connector/NAME`, or `cluster`: every node is up and has caught up, and no connector is starting or at risk
-    #[arg(value_name = "TARGET", value_parser = target, add = completion::connector_paths())]
+    /// Connector to wait for, or `cluster`: until every node is up and has caught up, and no connector is starting or at risk
+    #[arg(value_name = "connector/NAME", value_parser = target, add = completion::connector_paths())]
     target: Target,
     /// Condition for a connector: `delivering`, `redundant` (no single fault loses data), `ready` (connected and not at risk, with or
     /// without messages), `state=STATE` or `deleted`

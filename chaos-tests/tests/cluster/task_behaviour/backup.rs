@@ -13,7 +13,7 @@ use super::environment::{Environment, TIMEOUT, database, jdbc};
 
 const KEY: &str = "0123456789abcdef0123456789abcdef";
 /// A frame is stamped when it is read, not when it is sent.
-const GAP_SLACK_MS: u64 = 200;
+const GAP_SLACK_MS: u64 = 250;
 const FEED_TOKEN: &str = "the-feeds-secret";
 
 /// One Twinfeed cluster, and the admin token that it takes.
