@@ -6,10 +6,15 @@
 use std::{convert::Infallible, sync::atomic::Ordering, time::Duration};
 
 use futures_util::future::join_all;
-use openraft::{RaftNetwork as _, ServerState, network::RPCOption, raft::AppendEntriesRequest};
+use openraft::{
+    RaftNetwork as _, ServerState,
+    network::RPCOption,
+    raft::{AppendEntriesRequest, AppendEntriesResponse},
+};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::member::Member;
+use super::{member::Member, type_config::Vote};
+use crate::model::ids::NodeId;
 
 /// A leader whose core has been blocked for this long is left to be replaced, as its disk may hang. The largest
 /// configuration is written in less on a disk that takes 200 kB a second.
@@ -42,12 +47,19 @@ impl Member {
             let Some(vote) = vote.filter(|_| is_able) else { continue };
             // openraft checks for a due heartbeat every one and a half intervals.
             let due = self.addresses().into_iter().filter(|(id, _)| !self.network.contacts.was_sent(*id, 2 * beat));
-            let calls = due.map(|(id, address)| async move {
-                let rpc = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
-                // The link notes an acceptance, and openraft learns of a newer leader from its own messages.
-                let _ = self.network.link(id, address).append_entries(rpc, RPCOption::new(beat)).await;
-            });
-            join_all(calls).await;
+            // The link notes an acceptance, and openraft learns of a newer leader from its own messages.
+            join_all(due.map(|follower| self.send_heartbeat(follower, vote, beat))).await;
         }
+    }
+
+    /// Returns the follower's response, if it arrives within `limit`.
+    pub(super) async fn send_heartbeat(
+        &self,
+        (id, address): (NodeId, String),
+        vote: Vote,
+        limit: Duration,
+    ) -> Option<AppendEntriesResponse<NodeId>> {
+        let rpc = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+        self.network.link(id, address).append_entries(rpc, RPCOption::new(limit)).await.ok()
     }
 }

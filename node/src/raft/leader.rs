@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use openraft::{
     BasicNode, ChangeMembers, ServerState,
-    error::{CheckIsLeaderError, ClientWriteError, RaftError},
+    error::{ClientWriteError, RaftError},
     raft::ClientWriteResponse,
 };
 use serde::{Deserialize, Serialize};
@@ -90,7 +90,7 @@ impl Member {
             // Every read and write sends appends, which would renew the lease that this node is giving up.
             LeaderRequest::Propose(_) | LeaderRequest::ReadIndex if self.is_yielding() => not_leader(None),
             LeaderRequest::Propose(proposal) => self.write(proposal).await,
-            LeaderRequest::ReadIndex => self.read_index().await,
+            LeaderRequest::ReadIndex => self.read_index(Duration::from_millis(ATTEMPT_TIMEOUT_MS)).await,
             LeaderRequest::RemoveNode { id, .. } if id == self.me().node_id && self.is_drained(id) => {
                 self.step_down().await;
                 not_leader(None)
@@ -121,17 +121,6 @@ impl Member {
         attempt(ATTEMPT_TIMEOUT_MS, self.intake.write(&self.raft, || self.state(), proposal))
             .await
             .unwrap_or_else(|| unwritten(None))
-    }
-
-    async fn read_index(&self) -> LeaderResponse {
-        match attempt(ATTEMPT_TIMEOUT_MS, self.raft.get_read_log_id()).await {
-            None => LeaderResponse::Unknown { why: "no quorum answered in time".to_owned() },
-            Some(Ok((read, _))) => LeaderResponse::ReadIndex(read.map_or(0, |id| id.index)),
-            Some(Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(to)))) => {
-                LeaderResponse::NotLeader { leader: to.leader_id }
-            }
-            Some(Err(e)) => LeaderResponse::Unknown { why: e.to_string() },
-        }
     }
 
     /// Removes the node from the quorum. That precedes removal from the state, so a retry after a crash still finds it.
@@ -171,7 +160,7 @@ impl Member {
                 me.cluster_name, joiner.node.name, joiner.cluster_name
             )));
         }
-        match self.read_index().await {
+        match self.read_index(Duration::from_millis(ATTEMPT_TIMEOUT_MS)).await {
             LeaderResponse::ReadIndex(_) => {}
             _ => return Err(Status::unavailable("this node is not the leader")),
         }

@@ -25,6 +25,7 @@ mod open_sled;
 mod options;
 mod peers;
 mod pre_vote;
+mod read_index;
 mod recovery;
 mod recovery_plan;
 mod seal;

@@ -1,4 +1,6 @@
-//! Large entries: the legal ones pass slow links without an election, and the others never enter the log.
+//! Slow links and large entries: reads and legal entries pass without an election, and the others never enter the log.
+
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use twinfeed_chaos::harness::proxy::{Link, Proxy, Way};
@@ -66,6 +68,19 @@ fn a_batch_of_the_largest_entries_passes_slow_links_once_and_without_an_election
     }
     let sent: u64 = proxies.iter().map(|proxy| proxy.bytes(Way::Up)).sum();
     assert!(sent < 7 * CONFIG_BYTES_MAX as u64, "{sent} bytes were sent for three entries to two followers");
+}
+
+#[test]
+fn reads_succeed_if_a_round_trip_takes_longer_than_a_heartbeat_interval() {
+    let root = tempfile::tempdir().unwrap();
+    let (setups, proxies) = behind_proxies(&root);
+    let nodes = start_all(&setups);
+    let delay = Duration::from_millis(2 * setups[0].options.heartbeat_ms);
+    proxies.iter().for_each(|proxy| proxy.set(Way::Down, Link { delay, ..Link::default() }));
+    nodes[0].create("written");
+    for node in &nodes {
+        assert!(node.run(node.handle.read()).unwrap().connectors().contains_key("written"));
+    }
 }
 
 #[test]
