@@ -14,6 +14,7 @@ pub(super) struct Seen {
 /// The result for one window of time.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Matching {
+    /// The first topic's records that have a counterpart.
     pub(super) pairs: usize,
     /// The records of each topic that have no counterpart, the oldest first.
     pub(super) unmatched: [Vec<Seen>; 2],
@@ -22,24 +23,23 @@ pub(super) struct Matching {
 /// Pairs each record with at most one equal record of the other topic whose time differs by at most `skew_ms`, so that
 /// real repeats count. Records outside the window serve only as counterparts.
 pub(super) fn pair(mut topics: [Vec<Seen>; 2], window: &Range<i64>, skew_ms: i64) -> Matching {
-    let mut matching = Matching::default();
     topics.iter_mut().for_each(|records| records.sort_unstable());
-    let mut rest = topics.map(|records| records.into_iter().peekable());
-    loop {
-        let side = match [rest[0].peek().copied(), rest[1].peek().copied()] {
-            [None, None] => break,
-            [Some(a), Some(b)] if a.digest == b.digest && (a.time_ms - b.time_ms).abs() <= skew_ms => {
-                matching.pairs += usize::from(window.contains(&a.time_ms) || window.contains(&b.time_ms));
-                rest.iter_mut().for_each(|records| _ = records.next());
-                continue;
-            }
-            [Some(a), Some(b)] => usize::from(b < a),
-            [first, _] => usize::from(first.is_none()),
-        };
-        matching.unmatched[side].extend(rest[side].next().filter(|record| window.contains(&record.time_ms)));
-    }
-    matching.unmatched.iter_mut().for_each(|records| records.sort_unstable_by_key(|it| (it.time_ms, it.offset)));
-    matching
+    let inside = |side: usize| topics[side].iter().filter(|record| window.contains(&record.time_ms));
+    // One topic at a time, so that no record outside the window takes the counterpart of one inside.
+    let unmatched = [0, 1].map(|side| without_counterpart(inside(side), &topics[1 - side], skew_ms));
+    Matching { pairs: inside(0).count() - unmatched[0].len(), unmatched }
+}
+
+/// Gives each record the oldest free counterpart, and returns those that get none. Both inputs are sorted.
+fn without_counterpart<'a>(records: impl Iterator<Item = &'a Seen>, others: &[Seen], skew_ms: i64) -> Vec<Seen> {
+    let mut others = others.iter().peekable();
+    let lacks_one = |record: &&Seen| {
+        while others.next_if(|it| (it.digest, it.time_ms) < (record.digest, record.time_ms - skew_ms)).is_some() {}
+        others.next_if(|it| (it.digest, it.time_ms) <= (record.digest, record.time_ms + skew_ms)).is_none()
+    };
+    let mut unmatched: Vec<Seen> = records.filter(lacks_one).copied().collect();
+    unmatched.sort_unstable_by_key(|it| (it.time_ms, it.offset));
+    unmatched
 }
 
 #[cfg(test)]
@@ -61,6 +61,7 @@ mod tests {
 
     #[test]
     fn the_edges_of_the_window_make_no_difference() {
-        assert_eq!(result([&[(1, 101), (2, 205), (3, 95)], &[(1, 95), (2, 199), (4, 200)]]), (2, [vec![], vec![]]));
+        assert_eq!(result([&[(1, 101), (2, 205), (3, 95)], &[(1, 95), (2, 199), (4, 200)]]), (1, [vec![], vec![]]));
+        assert_eq!(result([&[(1, 95), (1, 101)], &[(1, 101)]]), (1, [vec![], vec![]]));
     }
 }
