@@ -401,17 +401,18 @@ impl Cluster {
         anyhow::anyhow!("{error:#}; {}", status.unwrap_or_else(|e| format!("no status: {e:#}")))
     }
 
-    /// Adds the cluster's status, events and logs to an error.
+    /// Adds the cluster's logs, events and status to an error. The logs come first, because reports are cut.
     pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
-        let status = self.admin.status().map(|s| format!("{s:#?}")).unwrap_or_else(|e| e.to_string());
+        let status = self.admin.status().map(|s| format!("{s:?}")).unwrap_or_else(|e| e.to_string());
         let events = self.admin.events().unwrap_or_default();
         let events: String = events[events.len().saturating_sub(40)..].iter().map(|e| format!("{e}\n")).collect();
         let logs: String = self
             .nodes
             .iter()
-            .filter_map(|n| n.process.as_ref().map(|p| format!("--- {}\n{}\n", n.name, p.log_tail())))
+            .filter_map(|n| n.process.as_ref().map(|p| (&n.name, p.state().unwrap_or('?'), p.log_tail())))
+            .map(|(name, state, log)| format!("--- {name}, process state {state}\n{log}\n"))
             .collect();
-        error.context(format!("status: {status}\nevents:\n{events}\n{logs}"))
+        error.context(format!("logs:\n{logs}events:\n{events}status: {status}"))
     }
 
     pub(super) fn process(&self, name: &str) -> Result<&Process> {

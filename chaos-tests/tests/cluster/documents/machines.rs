@@ -15,7 +15,9 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Admin, Feed, FeedOptions, Process, RAFT_TIMEOUTS, binary, sleep_for, wait_for},
+    harness::{
+        Admin, Feed, FeedOptions, Process, RAFT_TIMEOUTS, binary, create_topic, delete_topic, sleep_for, wait_for,
+    },
 };
 
 use super::page::{Block, Page, Step};
@@ -153,6 +155,9 @@ impl Machines {
     }
 
     fn start_connect(&mut self) -> Result<()> {
+        // The broker creates no topics, and another page may have used this one.
+        let _ = delete_topic(&self.kafka, "quotes");
+        wait_for("a new topic", SETTLE_MAX, || create_topic(&self.kafka, "quotes", &[]).ok())?;
         self.connect = Some(Worker::start(&self.kafka)?);
         let config = CONNECTOR_JSON.replace("btc-trades", "quotes");
         self.succeed(&format!(
