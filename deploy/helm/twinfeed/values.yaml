@@ -46,6 +46,8 @@ tls:
 rootTokenSecret: ""
 # A Secret whose key `key` encrypts the cluster state on the volumes. Default: no encryption.
 storeKeySecret: ""
+# A Secret whose key `key` encrypts backups. Default: `wsctl cluster backup` is refused.
+backupKeySecret: ""
 
 persistence:
   # Kubernetes does not let these change after the install. Add room for twinfeed.spill.bytes.max if connectors spill.

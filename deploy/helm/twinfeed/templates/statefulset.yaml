@@ -84,6 +84,13 @@ spec:
                   name: {{ quote . }}
                   key: key
             {{- end }}
+            {{- with .Values.backupKeySecret }}
+            - name: TWINFEED_SECRETS__BACKUP_KEY
+              valueFrom:
+                secretKeyRef:
+                  name: {{ quote . }}
+                  key: key
+            {{- end }}
             {{- include "twinfeed.wsctlEnv" . | nindent 12 }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
