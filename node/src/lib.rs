@@ -7,8 +7,8 @@
 //! | 1 | `net` outbound connections and HTTP |
 //! | 2 | `control` state machine · `feed` WebSocket input · `records` message conversion · `events` event log · `relay_session` channels · `access` permissions · `taps` live message listeners · `spill` backlogs on disk |
 //! | 3 | `raft` replicated log · `kafka` fenced producer · `relay` standby to owner · `health` condition of streams and nodes · `aws` login to Amazon MSK · `probe` works out a feed's keys |
-//! | 4 | `pipeline` one actor per writer · `coordinator` assignments, on the leader · `task` file and database tasks · `admin` the operator's use cases |
-//! | 5 | `worker` runs this node's roles · `config` configuration file and environment · `api` gRPC, REST, page and probes |
+//! | 4 | `pipeline` one actor per writer · `coordinator` assignments, on the leader · `registry` schemas for converters · `admin` the operator's use cases |
+//! | 5 | `worker` runs this node's roles · `task` file and database tasks · `config` configuration file and environment · `api` gRPC, REST, page and probes |
 //! | 6 | `node` composition root · `tools` demo, feed, verify · `healthcheck` queries a health probe |
 
 pub mod access;
@@ -34,6 +34,7 @@ mod probe;
 pub mod queue;
 pub mod raft;
 pub mod records;
+mod registry;
 pub mod relay;
 pub mod relay_session;
 pub mod spill;

@@ -45,7 +45,7 @@ pub enum TaskKind {
     FeedSession,
     /// One writer, from its inbox to Kafka.
     Writer,
-    /// The producer initialisation of one writer.
+    /// The producer initialisation of one writer, or the fetch of a schema that a write waits for.
     Opening,
     /// One relay stream between a standby and an owner.
     Relay,

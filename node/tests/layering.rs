@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The node's modules and their levels, as in node/src/lib.rs. A module imports only from strictly lower levels.
-const LEVELS: [(&str, u8); 34] = [
+const LEVELS: [(&str, u8); 35] = [
     ("model", 0),
     ("telemetry", 0),
     ("supervise", 0),
@@ -33,11 +33,12 @@ const LEVELS: [(&str, u8); 34] = [
     ("aws", 3),
     ("probe", 3),
     ("pipeline", 4),
-    ("task", 4),
+    ("registry", 4),
     ("coordinator", 4),
     ("admin", 4),
     ("api", 5),
     ("worker", 5),
+    ("task", 5),
     ("config", 5),
     ("node", 6),
     ("tools", 6),

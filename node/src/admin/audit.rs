@@ -63,6 +63,7 @@ pub(super) fn change(state: &State, command: &Command) -> AuditedChange {
         | Command::InitCluster { .. }
         | Command::PutNode { .. }
         | Command::TakeUp { .. }
+        | Command::StoreSchema { .. }
         | Command::NewEpoch { .. }
         | Command::Assign { .. }
         | Command::MoveToOwnWriter { .. }

@@ -19,7 +19,7 @@ use crate::{
         connector::{Config, Connector, TargetState},
         defaults::with_defaults,
         spec::Warning,
-        version::TASKS_VERSION,
+        version::{SCHEMAS_VERSION, TASKS_VERSION},
     },
 };
 
@@ -96,6 +96,10 @@ impl Admin {
         let config = with_defaults(&config, &self.defaults);
         let (spec, warnings) = self.validate(name, &config)?;
         let subject = Subject::connector(name);
+        if spec.uses_registry() {
+            let state = self.confirmed_snapshot().await?.state;
+            state.admits(SCHEMAS_VERSION).or_else(|refusal| Error::check_outcome(refusal, subject))?;
+        }
         let command = match spec {
             Validated::Stream(_) => Command::CreateConnector { name: name.to_owned(), config: config.clone(), target },
             Validated::Tasks(spec) => {
@@ -243,6 +247,9 @@ fn plan_update(
     expected_revision: u64,
 ) -> Result<(Command, Effect, Option<String>), Error> {
     let (name, config, state) = (stored.name.clone(), config.clone(), &snapshot.state);
+    if next.uses_registry() {
+        state.admits(SCHEMAS_VERSION).or_else(|refusal| Error::check_outcome(refusal, Subject::connector(&name)))?;
+    }
     match (next, state.task_sets().contains_key(&name)) {
         (Validated::Stream(next), false) => {
             state

@@ -25,6 +25,15 @@ pub(crate) enum Validated {
     Tasks(Box<TaskSpec>),
 }
 
+impl Validated {
+    pub(super) fn uses_registry(&self) -> bool {
+        match self {
+            Self::Stream(spec) => spec.records.chain().is_some_and(|chain| chain.registry_converters().count() > 0),
+            Self::Tasks(spec) => spec.chain.registry_converters().count() > 0,
+        }
+    }
+}
+
 impl Admin {
     /// Checks a configuration as it would be stored through this node.
     pub(crate) fn validate(&self, name: &str, config: &Config) -> Result<(Validated, Vec<Warning>), Error> {

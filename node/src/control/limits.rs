@@ -30,6 +30,10 @@ pub(super) const RECENT_CONNECTORS_CHECKED: usize = 64;
 pub(crate) const CONFIG_BYTES_MAX: usize = 256 * 1024;
 /// Maximum total size of all configurations in bytes: the state is held in memory and sent as one snapshot.
 pub(super) const CONFIGS_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// Maximum size of the schemas that one connector has fetched, in bytes. The oldest are dropped first.
+pub(super) const CONNECTOR_SCHEMAS_BYTES_MAX: usize = 1024 * 1024;
+/// Maximum total size of all schemas in bytes.
+pub(super) const SCHEMAS_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// How long an outcome is remembered for a repeated request id, in milliseconds: 24 h.
 pub(super) const REQUEST_AGE_MS_MAX: u64 = 24 * 60 * 60 * 1000;
 /// Maximum number of remembered outcomes. The oldest are dropped first.

@@ -8,6 +8,7 @@ mod connectors;
 mod format_0;
 mod own_writer;
 mod restore;
+mod schemas;
 mod sharing;
 mod tasks;
 
@@ -55,6 +56,8 @@ pub struct State {
     tasks: BTreeMap<String, TaskSet>,
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
     tokens: Tokens,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    schemas: BTreeMap<String, Arc<schemas::StoredSchemas>>,
     requests: Requests,
 }
 
@@ -82,6 +85,7 @@ impl Default for State {
             writers: BTreeMap::new(),
             tasks: BTreeMap::new(),
             tokens: Tokens::default(),
+            schemas: BTreeMap::new(),
             requests: Requests::default(),
         }
     }
@@ -264,6 +268,9 @@ impl State {
                 self.assign_task(log_index, task, *expected_epoch, (*node, *by_hand))
             }
             Command::Restore(batch) => self.restore(stamp, batch),
+            Command::StoreSchema { name, revision, key, schema } => {
+                self.store_schema(log_index, name, *revision, (key, schema))
+            }
         }
     }
 

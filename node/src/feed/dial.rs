@@ -33,7 +33,7 @@ use crate::{
         feed_url::{Endpoint, FeedUrl},
         frame::EndKind,
         secret::Secret,
-        spec::FeedSpec,
+        spec::{FeedSpec, OAuth2Spec},
     },
     net::{
         Bytestream, Client, DialStage, Error, Policy, Redactor, SecretSources, TlsConfigs, response::exchange,
@@ -61,6 +61,17 @@ impl DialOptions {
     /// Returns a copy in which `${oauth2:token}` resolves to `token`.
     fn with_token(&self, token: Option<&str>) -> Self {
         Self { secrets: SecretSources { token: token.map(Secret::new), ..self.secrets.clone() }, ..self.clone() }
+    }
+
+    /// Returns an OAuth 2.0 token, from the cache or from its server.
+    pub(crate) async fn bearer(&self, oauth2: &OAuth2Spec, client: Client<'_>) -> Result<Bearer, Error> {
+        let mut sent = Redactor::default();
+        let server = client.endpoint(&oauth2.token_url, &mut sent).await?;
+        let grant = TokenRequest::new(oauth2, &server, &self.secrets, &mut sent).await?;
+        let bearer = self.tokens.bearer(&grant, grant.send(client, &server, sent)).await;
+        bearer.map_err(|why| {
+            Error::ended(EndKind::Handshake, format!("no token from {}: {why}", oauth2.token_url.public))
+        })
     }
 
     /// Returns the client for the node's own requests.
@@ -146,7 +157,10 @@ async fn limited_host(target: DialTarget<'_>, options: &DialOptions) -> Result<S
 async fn open_authenticated(target: DialTarget<'_>, options: &DialOptions, host: &str) -> Result<Dialed, Error> {
     let mut is_again = false;
     loop {
-        let bearer = bearer(target.spec, options).await?;
+        let bearer = match &target.spec.login.oauth2 {
+            Some(oauth2) => Some(options.bearer(oauth2, options.client_for(target.spec)).await?),
+            None => None,
+        };
         let token = bearer.as_ref().map(|bearer| bearer.text.as_str());
         let opened = open(target, &options.with_token(token), host).await;
         match (&bearer, &opened) {
@@ -159,17 +173,6 @@ async fn open_authenticated(target: DialTarget<'_>, options: &DialOptions, host:
             _ => return opened.map(|dialed| Dialed { bearer, ..dialed }),
         }
     }
-}
-
-/// Returns the token of a connector that uses OAuth 2.0.
-async fn bearer(spec: &FeedSpec, options: &DialOptions) -> Result<Option<Bearer>, Error> {
-    let Some(oauth2) = &spec.login.oauth2 else { return Ok(None) };
-    let (client, mut sent) = (options.client_for(spec), Redactor::default());
-    let server = client.endpoint(&oauth2.token_url, &mut sent).await?;
-    let grant = TokenRequest::new(oauth2, &server, &options.secrets, &mut sent).await?;
-    let bearer = options.tokens.bearer(&grant, grant.send(client, &server, sent)).await;
-    let why = |why| Error::ended(EndKind::Handshake, format!("no token from {}: {why}", oauth2.token_url.public));
-    bearer.map(Some).map_err(why)
 }
 
 /// Makes the calls and connects. References are resolved again, because a secret may have been rotated during the wait.

@@ -58,16 +58,16 @@ impl Token {
 
 /// The token used for one connection.
 #[derive(Clone)]
-pub(super) struct Bearer {
+pub(crate) struct Bearer {
     slot: Arc<TokenSlot>,
-    pub(super) text: String,
+    pub(crate) text: String,
     /// This attempt requested the token; it did not come from the cache.
     pub(super) is_new: bool,
 }
 
 impl Bearer {
     /// Removes the token from the cache because the feed rejected it. The next caller requests a new one.
-    pub(super) fn refused(&self) {
+    pub(crate) fn refused(&self) {
         let mut kept = self.slot.token.lock().expect("no panic while the token is locked");
         if kept.as_ref().is_some_and(|token| token.text == self.text) {
             *kept = None;

@@ -47,6 +47,9 @@ pub enum Error {
         /// `stream` and `sequence` of the offending `OutRecord`, when there is one.
         record: Option<(u64, u64)>,
     },
+    /// The records cannot be built yet, because a schema registry has not answered. Nothing was written.
+    #[error("{why}")]
+    NotReady { why: String },
     /// The handle was used after an error, a `recycle` or `close` had ended its producer. Nothing was written.
     #[error("the producer is closed; a new one must be opened")]
     Closed,
@@ -54,8 +57,8 @@ pub enum Error {
 
 impl From<Unconvertible> for Error {
     /// The error names no record to skip: without `errors.tolerance=all` none may be lost.
-    fn from(Unconvertible { what, why }: Unconvertible) -> Self {
-        Self::Rejected { what, why, record: None }
+    fn from(Unconvertible { what, why, is_temporary }: Unconvertible) -> Self {
+        if is_temporary { Self::NotReady { why } } else { Self::Rejected { what, why, record: None } }
     }
 }
 
@@ -108,7 +111,9 @@ impl Error {
         match self {
             Self::Fenced { .. } => Retry::Fenced,
             Self::OutcomeUnknown { .. } | Self::Moved { .. } | Self::Closed => Retry::Now,
-            Self::Aborted { .. } | Self::InvalidRecords { .. } | Self::Unreachable { .. } => Retry::Backoff,
+            Self::Aborted { .. } | Self::InvalidRecords { .. } | Self::Unreachable { .. } | Self::NotReady { .. } => {
+                Retry::Backoff
+            }
             Self::TopicMissing { .. } | Self::Rejected { .. } => Retry::Never,
         }
     }

@@ -11,7 +11,7 @@ use super::{
     ids::{ClusterId, Epoch, NodeId, WriterId},
     restore::RestoreBatch,
     task::{TaskId, TaskLayout},
-    version::{RESTORE_VERSION, SUPPORTED_VERSIONS, TASKS_VERSION, WRITER_MOVES_VERSION},
+    version::{RESTORE_VERSION, SCHEMAS_VERSION, SUPPORTED_VERSIONS, TASKS_VERSION, WRITER_MOVES_VERSION},
 };
 
 /// A command with the data that makes it idempotent and deterministic. Persisted: never rename a field.
@@ -171,6 +171,13 @@ pub enum Command {
     /// Takes the id of a backup's cluster, and adds the connectors and tokens that do not exist. Refused if the cluster
     /// has connectors under another id.
     Restore(RestoreBatch),
+    /// Stores a schema that a connector has fetched, unless it has one under this key. Refused if its revision has changed.
+    StoreSchema {
+        name: String,
+        revision: u64,
+        key: String,
+        schema: String,
+    },
 }
 
 impl Command {
@@ -201,6 +208,7 @@ impl Command {
             | Self::Assign { .. }
             | Self::Reserve { .. } => 1,
             Self::Restore(_) => RESTORE_VERSION,
+            Self::StoreSchema { .. } => SCHEMAS_VERSION,
             Self::MoveToOwnWriter { .. } => WRITER_MOVES_VERSION,
             Self::CreateTaskConnector { .. } | Self::UpdateTaskConnector { .. } | Self::AssignTask { .. } => {
                 TASKS_VERSION

@@ -155,6 +155,10 @@ fn commands_are_golden() {
             r#"{"AssignTask":{"task":{"connector":"c","index":1},"expected_epoch":5,"node":7,"by_hand":true}}"#,
         ),
         (
+            Command::StoreSchema { name: c(), revision: 3, key: "k".to_owned(), schema: "s".to_owned() },
+            r#"{"StoreSchema":{"name":"c","revision":3,"key":"k","schema":"s"}}"#,
+        ),
+        (
             Command::Restore(RestoreBatch {
                 cluster_id: ClusterId("id".to_owned()),
                 epoch_floor: Epoch(9),

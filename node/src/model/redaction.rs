@@ -89,6 +89,7 @@ pub(super) fn redacted_value(key: &str, value: &str) -> String {
         _ if variable_key(key).is_some() => redacted_variable(key, value),
         _ if kind_in_a_class(key) == Some(KeyKind::Password) => unless_reference(value),
         _ if kind_in_a_class(key).is_some() => value.into(),
+        _ if is_public_registry_key(key) => value.into(),
         _ if sensitive(key) => unless_reference(value),
         // An unknown key: whatever it is for, the user info of a URL holds a password.
         _ if value.contains("://") && value.contains('@') => match value.matches("://").count() {
@@ -108,6 +109,12 @@ fn redacted_variable(key: &str, value: &str) -> String {
         "message" | "body" | "claims" | "header" => redacted_message(value),
         _ => unless_reference(value),
     }
+}
+
+/// Returns whether this key of a registry's connection holds no secret, although its name suggests one.
+fn is_public_registry_key(key: &str) -> bool {
+    let endings = [".credentials.source", "store.location", "store.type", ".logical.cluster", ".identity.pool.id"];
+    twinfeed_transform::registry_connection_key(key).is_some_and(|name| endings.iter().any(|it| name.ends_with(it)))
 }
 
 fn kind_in_a_class(key: &str) -> Option<KeyKind> {

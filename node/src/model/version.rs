@@ -20,6 +20,8 @@ pub(crate) const WRITER_MOVES_VERSION: u32 = 2;
 pub(crate) const TASKS_VERSION: u32 = 2;
 /// The first version into which a backup can be restored.
 pub(crate) const RESTORE_VERSION: u32 = 2;
+/// The first version with converters that use a schema registry.
+pub(crate) const SCHEMAS_VERSION: u32 = 2;
 
 /// The inclusive range of cluster versions that a binary supports. Persisted: never rename a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,7 +18,7 @@ use super::{
     response::excerpt,
     retry_after::retry_after,
 };
-use crate::model::{feed_url::Endpoint, spec_keys::UPGRADE_TIMEOUT_MS};
+use crate::model::{feed_url::Endpoint, secret::Secret, spec_keys::UPGRADE_TIMEOUT_MS};
 
 pub(crate) const USER_AGENT: &str = concat!("twinfeed/", env!("CARGO_PKG_VERSION"));
 /// Maximum size of a response head, and the default for its body. A token with a hundred claims takes a few KiB, a key
@@ -34,6 +34,8 @@ pub(crate) struct Request<'a> {
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: Bytes,
     pub(crate) response_bytes_max: usize,
+    /// The certificate and key to present to the server.
+    pub(crate) client_pem: Option<&'a Secret>,
 }
 
 /// A complete response of any status.
@@ -77,7 +79,7 @@ impl HttpError {
 impl<'a> Request<'a> {
     pub(crate) fn get(endpoint: &'a Endpoint) -> Self {
         let (headers, body) = Default::default();
-        Self { method: Method::GET, endpoint, headers, body, response_bytes_max: RESPONSE_BYTES_MAX }
+        Self { method: Method::GET, endpoint, headers, body, response_bytes_max: RESPONSE_BYTES_MAX, client_pem: None }
     }
 
     pub(crate) fn has_header(&self, name: &str) -> bool {
@@ -127,7 +129,7 @@ impl Client<'_> {
     pub(crate) async fn send(&self, request: &Request<'_>, sent: &mut Redactor) -> Result<Response, HttpError> {
         sent.note_query(&request.endpoint.path_and_query);
         let built = request.build().map_err(|_| HttpError::InvalidRequest)?;
-        let stream = self.open(request.endpoint, None, sent).await?;
+        let stream = self.open(request.endpoint, request.client_pem, sent).await?;
         let exchanged =
             timeout(Duration::from_millis(self.step_ms), exchange(stream, built, request.response_bytes_max));
         exchanged.await.map_err(|_| HttpError::TimedOut { limit_ms: self.step_ms })?

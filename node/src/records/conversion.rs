@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use twinfeed_dedup::SubscriptionId;
-use twinfeed_transform::{Chain, Failure, Fate, Message};
+use twinfeed_transform::{Cause, Chain, Failure, Fate, Message};
 use twinfeed_writer::{
     SkippedMessages,
     record::{Converted, OutRecord},
@@ -125,6 +125,8 @@ pub(crate) struct Unconvertible {
     pub(crate) what: String,
     /// The cause and the remedy.
     pub(crate) why: String,
+    /// No operator is needed: the cause is expected to pass.
+    pub(crate) is_temporary: bool,
 }
 
 /// The reason why a topic does not accept a record.
@@ -206,6 +208,7 @@ impl Conversion {
         for record in records {
             let outcome = match (refused.get(&record.sequence), recipe.convert_message(record)) {
                 (Some(refusal), _) => Err(Fault::from(*refusal)),
+                (None, Err(failure)) if failure.cause() != Cause::Record => return Err(without_schema(failure).into()),
                 (None, outcome) => outcome.map_err(|failure| recipe.fault(failure)),
             };
             let choice = self.partition.filter(|_| outcome.is_ok() && !record.is_notice);
@@ -255,7 +258,12 @@ fn unconvertible(record: &OutRecord, fault: &Fault) -> Unconvertible {
     let (sequence, epoch) = (record.sequence, record.epoch);
     let hint = "fix the configuration, or skip such messages with errors.tolerance=all";
     let what = format!("cannot convert message {sequence} of epoch {epoch} to a record");
-    Unconvertible { what, why: format!("{}; {hint}", fault.summary) }
+    Unconvertible { what, why: format!("{}; {hint}", fault.summary), is_temporary: false }
+}
+
+fn without_schema(failure: Failure) -> Unconvertible {
+    let is_temporary = failure.cause() == Cause::RegistryUnavailable;
+    Unconvertible { what: "no schema yet".to_owned(), why: failure.message, is_temporary }
 }
 
 impl ConversionConfig {
@@ -299,6 +307,7 @@ impl ConversionConfig {
             Some(PartitionChoice::Fixed(partition)) => Err(Unconvertible {
                 what: format!("topic {topic} has no partition {partition}, only {count}"),
                 why: "add partitions, or change twinfeed.partition".to_owned(),
+                is_temporary: false,
             }),
             Some(PartitionChoice::Stream) => Ok(partition_of(self.connector.as_bytes(), count)),
             Some(PartitionChoice::Spread) => Ok((record.sequence % count.max(1) as u64) as i32),
@@ -353,7 +362,7 @@ impl ConversionConfig {
     fn fault(&self, failure: Failure) -> Fault {
         let Failure { stage, class, exception, .. } = failure;
         let hint = "errors.log.include.messages=true adds details, which may quote the message";
-        let summary = if self.quotes_messages {
+        let summary = if self.quotes_messages || !failure.may_quote_record() {
             failure.to_string()
         } else {
             format!("{exception} in stage {} in {class} ({hint})", stage.name())

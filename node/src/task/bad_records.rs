@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use twinfeed_connectors::{TaskError, TopicPartition};
-use twinfeed_transform::{Encoded, Failure};
+use twinfeed_transform::{Cause, Encoded, Failure};
 
 use super::status::Counts;
 use crate::{
@@ -27,15 +27,20 @@ pub(super) struct Fault {
     is_sensitive: bool,
 }
 
-impl From<Failure> for Fault {
-    fn from(Failure { stage, class, exception, message }: Failure) -> Self {
-        // The commonest mistake has a fixed text, which names the cure.
-        let is_sensitive = !message.starts_with("JsonConverter with schemas.enable requires");
-        Self { stage: stage.name(), class, exception, message, is_sensitive }
-    }
-}
-
 impl Fault {
+    /// Returns the fault of a record. A missing schema is none: the task waits for it.
+    pub(super) fn of(failure: Failure) -> Result<Self, TaskError> {
+        // The commonest mistake has a fixed text, which names the cure.
+        let is_sensitive =
+            failure.may_quote_record() && !failure.message.starts_with("JsonConverter with schemas.enable requires");
+        let (cause, Failure { stage, class, exception, message }) = (failure.cause(), failure);
+        match cause {
+            Cause::Record => Ok(Self { stage: stage.name(), class, exception, message, is_sensitive }),
+            Cause::RegistryUnavailable => Err(TaskError::Unavailable(message)),
+            Cause::NoSchema => Err(TaskError::Blocked(message)),
+        }
+    }
+
     /// Creates the fault of a connector class, or of the producer. `message` does not quote the record.
     pub(super) fn new(stage: &'static str, class: &'static str, message: String) -> Self {
         Self { stage, class, exception: DATA_EXCEPTION, message, is_sensitive: false }

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use tokio_util::sync::CancellationToken;
 use twinfeed_connectors::{AllowedPaths, Connector, TaskContext, TaskError};
+use twinfeed_transform::SchemaSource;
 
 use super::{
     bad_records::BadRecords,
@@ -53,6 +54,7 @@ pub(super) struct Runner {
     pub(super) settings: TaskSettings,
     pub(super) status: Arc<Status>,
     pub(super) topics: Topics,
+    pub(super) schemas: Arc<dyn SchemaSource>,
 }
 
 /// One attempt: the task's configuration with its references resolved.
@@ -132,7 +134,8 @@ impl Runner {
         let resolvable = config.iter().filter(|(key, _)| is_resolved(key));
         let resolvable: Config = resolvable.map(|(key, value)| (key.clone(), value.clone())).collect();
         let resolved = dial.secrets.resolve_all(&resolvable).await.map_err(TaskError::Blocked)?;
-        let (spec, _) = TaskSpec::parse(class, (name, config), &resolved).map_err(invalid)?;
+        let (mut spec, _) = TaskSpec::parse(class, (name, config), &resolved).map_err(invalid)?;
+        spec.chain = spec.chain.with_schemas(&self.schemas);
         if spec.connector.is_local() && !self.is_tied_to_node() {
             return Err(TaskError::Failed("the connector uses a file, so it needs twinfeed.node".to_owned()));
         }

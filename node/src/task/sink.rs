@@ -226,7 +226,10 @@ async fn read(
                 }
                 is_new
             });
-            Ok((replaced.map_or_else(|| Ok((Batch::decode(consumed, &spec.chain), fetcher.positions())), Err), waiting))
+            match replaced {
+                Some(partition) => Ok((Err(partition), waiting)),
+                None => Ok((Ok((Batch::decode(consumed, &spec.chain)?, fetcher.positions())), waiting)),
+            }
         };
         let fetched;
         (fetched, unchecked) = blocking(fetch).await?;

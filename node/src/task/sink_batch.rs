@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use twinfeed_connectors::{Advance, Position, Rejected, SinkRecord, TopicPartition};
+use twinfeed_connectors::{Advance, Position, Rejected, SinkRecord, TaskError, TopicPartition};
 use twinfeed_transform::Chain;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -22,7 +22,7 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    pub(super) fn decode(consumed: Vec<Consumed>, chain: &Chain) -> Self {
+    pub(super) fn decode(consumed: Vec<Consumed>, chain: &Chain) -> Result<Self, TaskError> {
         let mut batch = Self { records: Vec::with_capacity(consumed.len()), ..Self::default() };
         for (index, Consumed { origin, offset, record }) in consumed.iter().enumerate() {
             match chain.decode(record, *offset) {
@@ -31,10 +31,10 @@ impl Batch {
                     batch.indexes.push(index);
                 }
                 Ok(None) => {}
-                Err(failure) => drop(batch.faults.insert(index, failure.into())),
+                Err(failure) => drop(batch.faults.insert(index, Fault::of(failure)?)),
             }
         }
-        Self { consumed, ..batch }
+        Ok(Self { consumed, ..batch })
     }
 
     /// Adds the faults of records that the target has left out.

@@ -118,8 +118,8 @@ async fn read(
     for turn in 0.. {
         let mut rest = runner.status.step("the source", task.poll()).await?;
         let (converter, polled, pause) = (spec.clone(), std::mem::take(&mut rest.records), rest.pause);
-        let converted =
-            blocking(move || Ok(polled.into_iter().map(|it| convert(&converter, it)).collect::<Vec<_>>())).await?;
+        let converted: Vec<_> =
+            blocking(move || polled.into_iter().map(|it| convert(&converter, it)).collect()).await?;
         let mut topics = BTreeMap::new();
         for record in converted.iter().flatten().flatten() {
             if !topics.contains_key(&record.topic) {
@@ -143,7 +143,7 @@ async fn read(
 /// A record for Kafka, none if it was filtered, or its fault with the content for a dead letter.
 type Converted = Result<Option<Encoded>, Box<(Fault, Encoded)>>;
 
-fn convert(spec: &TaskSpec, polled: Result<ConnectRecord, Unreadable>) -> Converted {
+fn convert(spec: &TaskSpec, polled: Result<ConnectRecord, Unreadable>) -> Result<Converted, TaskError> {
     let letter = |value| Encoded {
         topic: "".into(),
         partition: None,
@@ -152,16 +152,22 @@ fn convert(spec: &TaskSpec, polled: Result<ConnectRecord, Unreadable>) -> Conver
         value,
         headers: Vec::new(),
     };
-    let unreadable = |it: Unreadable| (Fault::new("TASK_POLL", spec.class.name(), it.reason), letter(Some(it.content)));
-    let record = polled.map_err(unreadable)?;
+    let bad = |fault, content| Ok(Err(Box::new((fault, content))));
+    let record = match polled {
+        Ok(record) => record,
+        Err(it) => return bad(Fault::new("TASK_POLL", spec.class.name(), it.reason), letter(Some(it.content))),
+    };
     let original = record.value.clone();
-    let encoded = spec.chain.encode(record).map_err(|failure| {
-        let json = original.value.to_json(original.schema.as_deref()).ok();
-        (failure.into(), letter(json.map(Into::into)))
-    })?;
-    match encoded.as_ref().map(|it| check_topic_name(&it.topic)) {
-        Some(Err(why)) => Err(Box::new((refused(why.to_owned()), encoded.unwrap_or_else(|| letter(None))))),
-        _ => Ok(encoded),
+    match spec.chain.encode(record) {
+        Ok(Some(encoded)) => match check_topic_name(&encoded.topic) {
+            Ok(()) => Ok(Ok(Some(encoded))),
+            Err(why) => bad(refused(why.to_owned()), encoded),
+        },
+        Ok(None) => Ok(Ok(None)),
+        Err(failure) => {
+            let json = original.value.to_json(original.schema.as_deref()).ok();
+            bad(Fault::of(failure)?, letter(json.map(Into::into)))
+        }
     }
 }
 

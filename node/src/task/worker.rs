@@ -17,17 +17,22 @@ use crate::{
         task::{TaskId, TaskPhase, TaskReports},
     },
     raft::RaftHandle,
+    registry::Registries,
     supervise::{Spawner, TaskError, TaskHandle, TaskKind},
 };
 
 /// Interval at which reports are published, and ended tasks are replaced.
 const TICK: Duration = Duration::from_millis(200);
 
+/// How long a task waits for a new schema before it starts over with the status "waiting".
+const SCHEMA_PATIENCE: Duration = Duration::from_secs(2);
+
 /// The tasks of this node.
 pub(crate) struct TaskWorker {
     raft: RaftHandle,
     settings: TaskSettings,
     spawner: Spawner,
+    registries: Registries,
     running: BTreeMap<TaskId, RunningTask>,
     reports: watch::Sender<TaskReports>,
 }
@@ -41,7 +46,8 @@ struct RunningTask {
 
 impl TaskWorker {
     pub(crate) fn new(raft: RaftHandle, settings: TaskSettings, spawner: Spawner) -> Self {
-        Self { raft, settings, spawner, running: BTreeMap::new(), reports: watch::Sender::default() }
+        let registries = Registries::new(raft.clone(), settings.dial.clone(), spawner.clone(), SCHEMA_PATIENCE);
+        Self { raft, settings, spawner, registries, running: BTreeMap::new(), reports: watch::Sender::default() }
     }
 
     pub(crate) fn reports(&self) -> watch::Receiver<TaskReports> {
@@ -106,6 +112,7 @@ impl TaskWorker {
             settings,
             status: status.clone(),
             topics: Topics::default(),
+            schemas: self.registries.source(task.connector),
         };
         let handle = self.spawner.spawn(TaskKind::Writer, name, |stop| async move {
             runner.run(stop).await;

@@ -8,6 +8,7 @@ mod history;
 mod moves;
 mod restart_backoff;
 mod running;
+mod schemas;
 mod spills;
 mod start;
 
@@ -30,6 +31,7 @@ use crate::{
         report::{Role, StreamReports},
     },
     raft::RaftHandle,
+    registry::Registries,
     relay,
     supervise::{Spawner, TaskError, TaskHandle},
 };
@@ -44,6 +46,7 @@ pub struct Worker {
     settings: Settings,
     spawner: Spawner,
     registry: relay::OwnerRegistry,
+    schemas: Registries,
     suspects: mpsc::Sender<NodeId>,
     reports: watch::Sender<StreamReports>,
     running: BTreeMap<WriterId, RunningWriter>,
@@ -75,6 +78,7 @@ impl Worker {
         Self {
             links: relay::RelayConnections::new(raft.peers().dialer().clone().counted_in(Arc::clone(&relayed))),
             me: raft.node_id(),
+            schemas: Registries::new(raft.clone(), settings.dial.clone(), spawner.clone(), schemas::PATIENCE),
             raft,
             settings,
             spawner,
@@ -210,6 +214,7 @@ impl Worker {
             match start::writer(&self.settings, &self.raft, &self.spawner, &state, writer).await {
                 Ok(options) => {
                     let make = start::streams(&self.settings, &state, &spec, &self.history);
+                    let make = schemas::connected(&self.schemas, &state, make);
                     let running = RunningWriter::start(options, spec.clone(), make, &self.spawner);
                     running.resume_all(&self.history).await;
                     running
@@ -238,6 +243,7 @@ impl Worker {
         let is_other_session = session(&running.spec) != session(&spec);
         let changes = !has_forgotten && {
             let make = start::streams(&self.settings, &state, &spec, &self.history);
+            let make = schemas::connected(&self.schemas, &state, make);
             running.change(spec.clone(), make, &self.history).await
         };
         if !changes {

@@ -10,10 +10,11 @@ use bytes::Bytes;
 use crate::{
     ConnectRecord, Encoded, Failure, Fate, Header, KeyError, Message, Record, Warning,
     compile::Compiler,
-    converter::{self, Codec, Converter},
+    converter::{self, Codec, Converter, registry::SchemaSource},
     data::Value,
     exception::Exception,
-    failure, json,
+    failure,
+    json::{self, Numbers, Reader},
     predicates::Predicate,
     record::{ChainRecord, Data, OWN_HEADER, RecordPart, plain},
     section::Findings,
@@ -90,6 +91,11 @@ impl Chain {
         if is_json || !warn_of_texts(&stages, &mut findings) {
             warn_of_java_text(&stages, keys, values, &mut findings);
         }
+        if is_json && values.registry().is_some_and(|settings| !settings.has_given_schema()) {
+            let message = "cannot derive a schema from JSON objects; register one, and set its auto.register.schemas=false \
+                           and use.latest.version=true";
+            findings.warn("value.converter", message);
+        }
         let is_plain = matches!(values, Converter::String | Converter::ByteArray);
         let keeps_untouched = is_plain || !config.contains_key("value.converter");
         Ok(Self { is_json, keeps_untouched, ..Self::new(stages, converters, findings) })
@@ -122,9 +128,20 @@ impl Chain {
 
     fn new(stages: Vec<ChainStage>, converters: [Converter; 3], findings: Findings) -> Self {
         let reads_headers = stages.iter().any(|stage| matches!(stage.predicate, Some((Predicate::HasHeaderKey(_), _))));
-        let [keys, values, headers] = converters.map(|converter| Arc::new(Codec::new(converter)));
+        let [keys, values, headers] = converters.map(|converter| Arc::new(Codec::new(converter, None)));
         let (stages, warnings) = (stages.into(), findings.warnings.into());
         Self { stages, is_json: false, keeps_untouched: false, reads_headers, keys, values, headers, warnings }
+    }
+
+    /// Returns the keys of the converters that need a schema registry: `key.converter`, `value.converter`, both or none.
+    pub fn registry_converters(&self) -> impl Iterator<Item = &'static str> {
+        [&self.keys, &self.values].into_iter().filter_map(|codec| Some(codec.converter.registry()?.converter))
+    }
+
+    /// Returns the chain with converters that get their schemas from `source`.
+    pub fn with_schemas(&self, source: &Arc<dyn SchemaSource>) -> Self {
+        let connect = |codec: &Codec| Arc::new(Codec::new(codec.converter.clone(), Some(Arc::clone(source))));
+        Self { keys: connect(&self.keys), values: connect(&self.values), ..self.clone() }
     }
 
     /// Returns the warnings about settings that are valid but may not have the intended effect.
@@ -260,14 +277,21 @@ impl Chain {
         if !self.is_json {
             return Ok(plain(message));
         }
-        let value = json::read(message.payload).ok_or_else(json::invalid);
+        let value = match self.registry_converters().next() {
+            // A registered schema decides the types, so no digit may be lost before.
+            Some(_) => Reader::whole(message.payload, Numbers::Exact),
+            None => json::read(message.payload),
+        };
+        let value = value.ok_or_else(json::invalid);
         value.map(Data::schemaless).map_err(failed(failure::Stage::ValueConverter, Converter::PLAIN_JSON.class()))
     }
 
     /// Serialises a record. `verbatim` takes the place of its value.
     fn write(&self, record: ChainRecord, verbatim: Option<&Bytes>) -> Result<Encoded, Failure> {
-        let encode = |codec: &Codec, data: &Data, stage| codec.encode(data).map_err(failed(stage, codec.class()));
         let record = record.finish();
+        let topic = &record.topic;
+        let encode =
+            |codec: &Codec, data: &Data, stage| codec.encode(topic, data).map_err(failed(stage, codec.class()));
         let mut headers = Vec::with_capacity(record.headers.len());
         for Header { key, data } in record.headers {
             headers.push((key, encode(&self.headers, &data, failure::Stage::HeaderConverter)?));

@@ -1,5 +1,9 @@
 //! Kafka's exceptions as users see them: a class and a message. `chain` adds the stage in which they occurred.
 
+pub(crate) const SERIALIZATION: &str = "org.apache.kafka.common.errors.SerializationException";
+pub(crate) const RETRIABLE: &str = "org.apache.kafka.connect.errors.RetriableException";
+pub(crate) const CONFIG: &str = "org.apache.kafka.common.config.ConfigException";
+
 /// An exception that Connect would throw.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exception {
@@ -22,6 +26,21 @@ const fn of(class: &'static str, message: String) -> Exception {
 /// Creates a `DataException`, for an unsuitable value.
 pub(crate) fn data(message: impl Into<String>) -> Exception {
     of("org.apache.kafka.connect.errors.DataException", message.into())
+}
+
+/// Creates the exception for a record that does not fit its registered schema. `message` must not quote a value.
+pub(crate) fn serialization(message: impl Into<String>) -> Exception {
+    of(SERIALIZATION, message.into())
+}
+
+/// Creates the exception for a schema that has not arrived yet.
+pub(crate) fn retriable(message: impl Into<String>) -> Exception {
+    of(RETRIABLE, message.into())
+}
+
+/// Creates the exception for a schema that only an operator can provide.
+pub(crate) fn blocked(message: impl Into<String>) -> Exception {
+    of(CONFIG, message.into())
 }
 
 pub(crate) fn schema_builder(message: impl Into<String>) -> Exception {

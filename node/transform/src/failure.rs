@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::exception::{CONFIG, RETRIABLE, SERIALIZATION};
+
 /// The processing stage that failed, named as in Connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
@@ -25,7 +27,18 @@ impl Stage {
     }
 }
 
-/// The error for a message that cannot be written. A message fails the same way on every node and on every attempt.
+/// What a failure is due to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// The record, which fails the same way on every node and on every attempt. Only this cause obeys `errors.*`.
+    Record,
+    /// The schema registry has not answered. The record must be converted again later.
+    RegistryUnavailable,
+    /// There is no usable schema until an operator acts. The record must be converted again later.
+    NoSchema,
+}
+
+/// The error for a message that cannot be written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub stage: Stage,
@@ -35,6 +48,22 @@ pub struct Failure {
     pub exception: &'static str,
     /// The exception's message. It may quote the payload, so keep it out of logs that must not contain payloads.
     pub message: String,
+}
+
+impl Failure {
+    /// Returns what the failure is due to.
+    pub fn cause(&self) -> Cause {
+        match self.exception {
+            RETRIABLE => Cause::RegistryUnavailable,
+            CONFIG => Cause::NoSchema,
+            _ => Cause::Record,
+        }
+    }
+
+    /// Returns false if the message is known to quote no value of the record.
+    pub fn may_quote_record(&self) -> bool {
+        ![SERIALIZATION, RETRIABLE, CONFIG].contains(&self.exception)
+    }
 }
 
 impl fmt::Display for Failure {

@@ -31,8 +31,11 @@ mod transforms;
 
 pub use chain::{Chain, ChainKind, is_key};
 pub use config_error::{KeyError, Warning};
+pub use converter::registry::{
+    RegisteredSchema, SchemaError, SchemaFormat, SchemaQuery, SchemaRequest, SchemaSource, registry_connection_key,
+};
 pub use exception::Exception;
-pub use failure::{Failure, Stage};
+pub use failure::{Cause, Failure, Stage};
 pub use java_regex::JavaRegex;
 pub use message::{Encoded, Fate, Message, Record};
 pub use plugins::{PluginKind, plugins};

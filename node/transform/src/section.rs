@@ -24,7 +24,7 @@ pub(crate) struct Section<'a> {
     config: &'a BTreeMap<String, String>,
     /// Ends with a dot.
     prefix: String,
-    known: Vec<&'static str>,
+    known: Vec<&'a str>,
     /// True if the keys are those of a sink connector.
     pub(crate) is_sink: bool,
     pub(crate) findings: &'a mut Findings,
@@ -56,6 +56,12 @@ impl<'a> Section<'a> {
     pub(crate) fn raw(&mut self, name: &'static str) -> Option<&'a str> {
         self.known.push(name);
         self.config.get(&self.key(name)).map(String::as_str)
+    }
+
+    /// Marks the keys that are read elsewhere as known. `is_known` gets a key with its prefix.
+    pub(crate) fn accept(&mut self, is_known: impl Fn(&str) -> bool) {
+        let keys = self.config.keys().filter(|key| is_known(key));
+        self.known.extend(keys.filter_map(|key| key.strip_prefix(&self.prefix)));
     }
 
     /// Records an error with Kafka's message and a hint.

@@ -50,7 +50,7 @@ fn every_wrong_key_is_named_at_once() {
         ("transforms", "a,b,c"),
         ("transforms.a.type", "~Cast$Value"),
         ("transforms.b.type", "Cast"),
-        ("value.converter", "io.confluent.connect.avro.AvroConverter"),
+        ("value.converter", "com.example.XmlConverter"),
         ("twinfeed.value.format", "xml"),
         ("transforms.c.type", "~ReplaceField$Value"),
         ("transforms.c.blacklist", "secret"),

@@ -302,8 +302,8 @@ impl StreamReporter {
         self.delivers(now);
         self.was_live = true;
         let (kind, text) = match former {
-            Quarantine::FromOthers => ("stream.back", "Kafka accepts the stream again; its quarantine has ended"),
-            Quarantine::Alone | Quarantine::No => ("writer.recovered", "Kafka accepts the stream again"),
+            Quarantine::FromOthers => ("stream.back", "the stream is written again; its quarantine has ended"),
+            Quarantine::Alone | Quarantine::No => ("writer.recovered", "the stream is written again"),
         };
         self.event(kind, text.to_owned(), &[], now);
     }

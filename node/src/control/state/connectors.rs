@@ -228,6 +228,7 @@ impl State {
         };
         self.connectors.remove(name);
         self.tasks.remove(name);
+        self.schemas.remove(name);
         if let Some(writer) = self.writers.get_mut(&id) {
             writer.connectors.retain(|other| other != name);
             if writer.connectors.is_empty() {

@@ -130,6 +130,7 @@ impl ConfigReader<'_> {
         };
         let warning = |it: &twinfeed_transform::Warning| Warning { key: it.key.clone(), message: it.message.clone() };
         self.warnings.extend(chain.warnings().iter().map(warning));
+        self.check_registries(&chain);
         let topics: BTreeSet<_> = spec.inputs().iter().flat_map(|topic| chain.topics(topic, 0)).collect();
         let bad = topics.iter().find_map(|topic| Some((topic, check_topic_name(topic).err()?)));
         if let Some((routed, why)) = bad.filter(|_| check_topic_name(&topic.name).is_ok()) {

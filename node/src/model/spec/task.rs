@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use twinfeed_connectors::{Class, Connector, Direction, KeyKind, KeyReader};
 use twinfeed_transform::{Chain, ChainKind, JavaRegex, is_key};
 
-use super::{ConfigReader, FieldError, TopicSpec, Warning, check_topic_name, unknown::nearest};
+use super::{
+    ConfigReader, FieldError, TopicSpec, Warning, check_topic_name, registry::allows_references, unknown::nearest,
+};
 use crate::model::{
     classes::{self, CONSUMER_OVERRIDE_PREFIX},
     connector::Config,
@@ -122,6 +124,7 @@ impl TaskSpec {
         keys.warnings.extend(chain.iter().flat_map(Chain::warnings).cloned());
         keys.errors.into_iter().for_each(|error| reader.error(&error.key, error.message, error.hint));
         keys.warnings.into_iter().for_each(|warning| reader.warn(&warning.key, warning.message));
+        chain.iter().for_each(|chain| reader.check_registries(chain));
         let creation = reader.topic_creation(String::new());
         let (Some(connector), Some(chain), true) = (connector, chain, reader.errors.is_empty()) else {
             return Err(reader.errors);
@@ -221,7 +224,7 @@ impl ConfigReader<'_> {
                 } else if definition.is_some_and(|it| it.kind == KeyKind::Password) && !value.is_empty() {
                     self.warn_if_raw(key, &secret);
                 }
-            } else if secret.with_references_as("") != *value {
+            } else if !allows_references(key) && secret.with_references_as("") != *value {
                 let message =
                     format!("Invalid value for configuration {key}: references are not supported in this key");
                 self.error(key, message, "use a literal value");

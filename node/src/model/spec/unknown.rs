@@ -1,6 +1,7 @@
 //! Checks for keys that are not in the table (unimplemented framework keys, typos and third-party keys), and for
 //! references that would not be resolved.
 
+use super::registry::allows_references;
 use super::{ConfigReader, templates::is_template};
 use crate::model::{
     feed_keys::{
@@ -85,7 +86,10 @@ impl ConfigReader<'_> {
                     let message = format!("Invalid value for configuration {key}: {why}");
                     self.error(key, message, PROVIDERS_HINT);
                 }
-            } else if twinfeed_transform::is_key(key) && secret.with_references_as("") != *value {
+            } else if twinfeed_transform::is_key(key)
+                && !allows_references(key)
+                && secret.with_references_as("") != *value
+            {
                 let message =
                     format!("Invalid value for configuration {key}: references are not supported in this key");
                 self.error(key, message, "use a literal value");

@@ -27,7 +27,7 @@ impl Converter {
             Self::Long => Type::Int64,
             Self::Float => Type::Float32,
             Self::Double => Type::Float64,
-            Self::Json(_) | Self::SimpleHeader => return None,
+            Self::Json(_) | Self::SimpleHeader | Self::Registry(_) => return None,
         };
         Some(Arc::new(Schema::new(kind).optional(true)))
     }
@@ -38,6 +38,7 @@ impl Codec {
         let Some(bytes) = bytes else { return Ok(Data { schema: self.constant_schema.clone(), value: Value::Null }) };
         let value = match &self.converter {
             Converter::Json(settings) => return envelope::decode(settings, &self.read_schemas, bytes),
+            Converter::Registry(_) => return self.registry.as_ref().ok_or_else(|| unreadable("record"))?.decode(bytes),
             Converter::SimpleHeader => return Ok(header(bytes)),
             Converter::String => Value::string(java_text(bytes)),
             Converter::ByteArray => Value::Bytes(Arc::new(bytes.clone())),

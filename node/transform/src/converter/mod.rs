@@ -5,6 +5,7 @@ mod envelope;
 mod json;
 mod read;
 mod read_schema;
+pub(crate) mod registry;
 mod simple_header;
 mod typed;
 
@@ -15,6 +16,7 @@ use bytes::Bytes;
 pub(crate) use json::to_plain_json;
 pub(crate) use read::{classes, header_classes, read};
 
+use self::registry::{RegistryCodec, SchemaSource};
 use crate::{
     cache::SchemaCache,
     data::{Schema, Type, Value},
@@ -23,17 +25,19 @@ use crate::{
 };
 
 /// A converter in use, with its caches.
-#[derive(Debug)]
 pub(crate) struct Codec {
-    converter: Converter,
+    pub(crate) converter: Converter,
+    /// Does the work of a converter that uses a schema registry.
+    registry: Option<RegistryCodec>,
     constant_schema: Option<Arc<Schema>>,
     written_schemas: SchemaCache<Arc<str>>,
     read_schemas: envelope::ReadSchemas,
 }
 
 impl Codec {
-    pub(crate) fn new(converter: Converter) -> Self {
+    pub(crate) fn new(converter: Converter, schemas: Option<Arc<dyn SchemaSource>>) -> Self {
         Self {
+            registry: converter.registry().map(|settings| RegistryCodec::new(settings.clone(), schemas)),
             constant_schema: converter.constant_schema(),
             converter,
             written_schemas: SchemaCache::default(),
@@ -45,7 +49,10 @@ impl Codec {
         self.converter.class()
     }
 
-    pub(crate) fn encode(&self, data: &Data) -> Result<Option<Bytes>, Exception> {
+    pub(crate) fn encode(&self, topic: &Arc<str>, data: &Data) -> Result<Option<Bytes>, Exception> {
+        if let Some(registry) = &self.registry {
+            return registry.encode(topic, data);
+        }
         match &self.converter {
             Converter::Json(settings) => settings.encode(data, &self.written_schemas),
             other => other.encode_without_schema(data.schema.as_deref(), &data.value),
@@ -65,6 +72,7 @@ pub(crate) enum Converter {
     Float,
     Double,
     SimpleHeader,
+    Registry(registry::Settings),
 }
 
 impl Converter {
@@ -80,7 +88,12 @@ impl Converter {
             Self::Float => "org.apache.kafka.connect.converters.FloatConverter",
             Self::Double => "org.apache.kafka.connect.converters.DoubleConverter",
             Self::SimpleHeader => "org.apache.kafka.connect.storage.SimpleHeaderConverter",
+            Self::Registry(settings) => settings.format.class(),
         }
+    }
+
+    pub(crate) const fn registry(&self) -> Option<&registry::Settings> {
+        if let Self::Registry(settings) = self { Some(settings) } else { None }
     }
 
     /// Serialises a value with any converter but JsonConverter.
@@ -118,7 +131,7 @@ impl Converter {
             (Self::Boolean, _) => {
                 return Err(data(format!("BooleanConverter is not compatible with objects of type class {class}")));
             }
-            (Self::ByteArray | Self::Json(_), _) => {
+            (Self::ByteArray | Self::Json(_) | Self::Registry(_), _) => {
                 return Err(data(format!("ByteArrayConverter is not compatible with objects of type class {class}")));
             }
         }))

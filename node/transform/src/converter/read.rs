@@ -2,7 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{Converter, json::Settings, read_schema::read_schema, typed::Typing};
+use super::{
+    Converter,
+    json::Settings,
+    read_schema::read_schema,
+    registry::{self, SchemaFormat},
+    typed::Typing,
+};
 use crate::{
     compile::Compiler,
     data::{Schema, Value},
@@ -12,7 +18,7 @@ use crate::{
     section::{Findings, Section},
 };
 
-/// All converters, with JsonConverter at its defaults.
+/// Apache Kafka's converters, with JsonConverter at its defaults.
 const KNOWN: [Converter; 10] = [
     Converter::String,
     Converter::ByteArray,
@@ -25,14 +31,11 @@ const KNOWN: [Converter; 10] = [
     Converter::Double,
     Converter::SimpleHeader,
 ];
-/// Substrings of the names of converters that need a schema registry.
-const OF_REGISTRIES: [&str; 4] = ["avro", "protobuf", "jsonschema", "registry"];
-const INSTEAD: &str = "use org.apache.kafka.connect.json.JsonConverter, which writes the schema into each record with \
-                       schemas.enable=true, and none with false";
 
 /// Returns the converter classes for keys and values.
 pub(crate) fn classes() -> impl Iterator<Item = &'static str> {
-    header_classes().filter(|class| *class != Converter::SimpleHeader.class())
+    let own = header_classes().filter(|class| *class != Converter::SimpleHeader.class());
+    own.chain(SchemaFormat::ALL.map(SchemaFormat::class))
 }
 
 /// Returns the converter classes for headers.
@@ -40,18 +43,25 @@ pub(crate) fn header_classes() -> impl Iterator<Item = &'static str> {
     KNOWN.into_iter().map(|converter| converter.class())
 }
 
-/// Returns true if `name` is the converter's simple class name, with or without its suffix.
-fn is_alias(converter: &Converter, name: &str) -> bool {
-    let simple = converter.class().rsplit('.').next().unwrap_or_default();
-    let suffix = if *converter == Converter::SimpleHeader { "HeaderConverter" } else { "Converter" };
-    simple == name || simple.strip_suffix(suffix) == Some(name)
+/// Returns true if `name` is the class's full name, or its simple name with or without its suffix.
+fn is_named(class: &str, name: &str) -> bool {
+    let simple = class.rsplit('.').next().unwrap_or_default();
+    let suffix = if class == Converter::SimpleHeader.class() { "HeaderConverter" } else { "Converter" };
+    class == name || simple == name || simple.strip_suffix(suffix) == Some(name)
 }
 
 /// Reads the converter configured under `key`, or `default` if there is none. Returns None after recording an error.
 pub(crate) fn read(compiler: &mut Compiler<'_>, key: &'static str, default: Converter) -> Option<Converter> {
+    let name = compiler.config.get(key).map(|name| name.trim());
+    let format = SchemaFormat::ALL.into_iter().find(|format| name.is_some_and(|name| is_named(format.class(), name)));
+    if let Some(format) = format.filter(|_| key != "header.converter") {
+        let mut section = section(compiler, key);
+        let settings = registry::Settings::read(&mut section, key, format);
+        section.warn_of_unknown(format.class());
+        return Some(Converter::Registry(settings));
+    }
     let (config, findings) = (compiler.config, &mut compiler.findings);
-    let name = config.get(key).map(|name| name.trim());
-    let named = |name: &str| KNOWN.into_iter().find(|known| known.class() == name || is_alias(known, name));
+    let named = |name: &str| KNOWN.into_iter().find(|known| is_named(known.class(), name));
     let converter = match name {
         None => default,
         Some(name) => match named(name) {
@@ -72,10 +82,7 @@ pub(crate) fn read(compiler: &mut Compiler<'_>, key: &'static str, default: Conv
             }
         },
     };
-    let mut section = compiler.section(format!("{key}."));
-    for without_effect in ["converter.type", "plugin.version"] {
-        section.raw(without_effect);
-    }
+    let mut section = section(compiler, key);
     let converter = match converter {
         Converter::Json(settings) => Converter::Json(read_json(&mut section, &settings)?),
         Converter::String => {
@@ -96,15 +103,19 @@ pub(crate) fn read(compiler: &mut Compiler<'_>, key: &'static str, default: Conv
     Some(converter)
 }
 
-fn refuse(config: &BTreeMap<String, String>, key: &'static str, name: &str, findings: &mut Findings) {
-    let mut section = Section::new(config, String::new(), findings);
-    if OF_REGISTRIES.iter().any(|part| name.to_ascii_lowercase().contains(part)) {
-        let message = format!("{name} is not supported: it needs a schema registry, which Twinfeed does not use");
-        section.error(key, message, INSTEAD);
-    } else {
-        let message = format!("Invalid value {name} for configuration {key}: Class {name} could not be found.");
-        section.error(key, message, "only Apache Kafka's built-in converters are available");
+fn section<'a>(compiler: &'a mut Compiler<'_>, key: &str) -> Section<'a> {
+    let mut section = compiler.section(format!("{key}."));
+    for without_effect in ["converter.type", "plugin.version"] {
+        section.raw(without_effect);
     }
+    section
+}
+
+fn refuse(config: &BTreeMap<String, String>, key: &'static str, name: &str, findings: &mut Findings) {
+    let message = format!("Invalid value {name} for configuration {key}: Class {name} could not be found.");
+    let hint = "there are Apache Kafka's converters, such as JsonConverter, and for keys and values Confluent's for Avro, \
+                Protobuf and JSON Schema";
+    Section::new(config, String::new(), findings).error(key, message, hint);
 }
 
 fn read_json(section: &mut Section<'_>, default: &Settings) -> Option<Settings> {

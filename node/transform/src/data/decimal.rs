@@ -133,6 +133,18 @@ impl Decimal {
         self.digits.len()
     }
 
+    /// Returns the same number with another scale, unless it would lose a digit or have more than `precision`.
+    pub(crate) fn with_scale(&self, scale: i32, precision: usize) -> Option<Self> {
+        if self.digits == "0" {
+            return Some(Self { scale, ..self.clone() });
+        }
+        let length = self.digits.len() as i64 + i64::from(scale) - i64::from(self.scale);
+        let needed = self.digits.trim_end_matches('0').len();
+        let length = usize::try_from(length).ok().filter(|length| (needed..=precision).contains(length))?;
+        let digits = self.digits.chars().chain(std::iter::repeat('0')).take(length).collect();
+        Some(Self { is_negative: self.is_negative, digits, scale })
+    }
+
     /// Returns false if the exponent is so large that no sink should be given the number.
     pub(crate) const fn has_usable_scale(&self) -> bool {
         self.scale.unsigned_abs() <= SCALE_MAX

@@ -151,6 +151,19 @@ impl Schema {
         Self { name: Some(Arc::from(logical.schema_name())), version: Some(1), ..Self::new(kind) }
     }
 
+    pub(crate) fn decimal(scale: Option<i32>) -> Self {
+        Self { scale, ..Self::logical(Logical::Decimal) }
+    }
+
+    pub(crate) fn array(items: Arc<Self>) -> Self {
+        Self { values: Some(items), ..Self::new(Type::Array) }
+    }
+
+    /// Creates the schema of a map with string keys.
+    pub(crate) fn map(values: Arc<Self>) -> Self {
+        Self { keys: Some(Arc::new(Self::new(Type::String))), values: Some(values), ..Self::new(Type::Map) }
+    }
+
     /// Sets whether null is a valid value.
     pub fn optional(self, is_optional: bool) -> Self {
         Self { is_optional, ..self }

@@ -52,6 +52,13 @@ impl<'a> Reader<'a> {
         Some(Self { text: text.strip_prefix('\u{feff}').unwrap_or(text), at: 0, depth: 0, numbers })
     }
 
+    /// Parses a text that must be exactly one value.
+    pub(crate) fn whole(payload: &'a [u8], numbers: Numbers) -> Option<Value> {
+        let mut reader = Self::new(payload, numbers)?;
+        reader.peek()?;
+        reader.document().filter(|_| reader.peek().is_none())
+    }
+
     /// Parses the top-level value, or null if there is none.
     pub(crate) fn document(&mut self) -> Option<Value> {
         if self.peek().is_none() {

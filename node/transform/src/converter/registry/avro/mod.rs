@@ -1,0 +1,70 @@
+//! Avro. `schema` parses a schema, `connect` and `derive` translate from and to Connect's, and the rest handles values.
+
+mod connect;
+mod decode;
+mod derive;
+mod encode;
+mod schema;
+
+use std::sync::Arc;
+
+pub(super) use self::derive::derive;
+use self::{
+    decode::Decoder,
+    encode::Encoder,
+    schema::{Kind, Types},
+};
+use super::{Format, RegisteredSchema, Settings, misfit::Misfit};
+use crate::{
+    data::{Schema, Value},
+    record::Data,
+};
+
+pub(super) struct Avro {
+    types: Types,
+    root: usize,
+    /// None for a recursive schema, whose records are read as maps.
+    connect: Option<Arc<Schema>>,
+    settings: Settings,
+}
+
+impl Avro {
+    pub(super) fn parse(schema: &RegisteredSchema, settings: Settings) -> Result<Self, String> {
+        let mut types = Types::default();
+        for (name, text) in &schema.references {
+            types.add(text).map_err(|why| format!("reference {name}: {why}"))?;
+        }
+        let root = types.add(&schema.text)?;
+        Ok(Self { connect: connect::schema(&types, root, &settings), types, root, settings })
+    }
+
+    /// Confluent writes such a value without a length.
+    fn is_bytes(&self) -> bool {
+        matches!(self.types[self.root].kind, Kind::Bytes(None))
+    }
+}
+
+impl Format for Avro {
+    fn is_text(&self) -> bool {
+        let root = self.types.only_branch(self.root).unwrap_or(self.root);
+        matches!(self.types[root].kind, Kind::String | Kind::Bytes(None))
+    }
+
+    fn encode(&self, data: &Data, _: Option<&[u8]>, out: &mut Vec<u8>) -> Result<(), Misfit> {
+        match &data.value {
+            Value::Bytes(bytes) if self.is_bytes() => out.extend_from_slice(bytes),
+            Value::String(text) if self.is_bytes() => out.extend_from_slice(text.as_bytes()),
+            value => Encoder::new(&self.types, &self.settings, out).write(self.root, value)?,
+        }
+        Ok(())
+    }
+
+    fn decode(&self, body: &[u8]) -> Result<Data, Misfit> {
+        let value = if self.is_bytes() {
+            Value::Bytes(Arc::new(body.to_vec().into()))
+        } else {
+            Decoder::read_all(&self.types, self.root, self.connect.as_ref(), body)?
+        };
+        Ok(Data { schema: self.connect.clone(), value })
+    }
+}

@@ -1,0 +1,31 @@
+//! The names that Avro and Protobuf allow.
+
+use std::borrow::Cow;
+
+use super::{Settings, misfit::Misfit};
+
+/// Replaces the characters that a name may not have.
+pub(super) fn scrub(name: &str) -> Cow<'_, str> {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    let starts_well = name.starts_with(|letter: char| !letter.is_ascii_digit());
+    if starts_well && name.chars().all(is_allowed) {
+        return Cow::Borrowed(name);
+    }
+    Cow::Owned(format!("{}{}", if starts_well { "" } else { "x" }, name.replace(|letter| !is_allowed(letter), "_")))
+}
+
+/// Returns the name of a field in a derived schema.
+pub(super) fn simple(name: &str, settings: &Settings) -> Result<String, Misfit> {
+    match scrub(name) {
+        Cow::Owned(_) if !settings.scrubs_names => Err(Misfit::new(format!(
+            "the name {name:?} is not allowed; set {}.scrub.invalid.names=true, or rename it",
+            settings.converter
+        ))),
+        name => Ok(name.into_owned()),
+    }
+}
+
+/// Returns the name of a type, which may have dots.
+pub(super) fn qualified(name: &str, settings: &Settings) -> Result<String, Misfit> {
+    Ok(name.split('.').map(|part| simple(part, settings)).collect::<Result<Vec<_>, _>>()?.join("."))
+}

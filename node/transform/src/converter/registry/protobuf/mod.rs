@@ -1,0 +1,74 @@
+//! Protobuf. The body starts with the position of the message type in its file.
+
+mod connect;
+mod decode;
+mod derive;
+mod encode;
+mod files;
+mod known;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use prost_reflect::{DynamicMessage, FileDescriptor, Kind, MessageDescriptor};
+
+pub(super) use self::derive::derive;
+use self::known::Known;
+use super::{Format, RegisteredSchema, Settings, misfit::Misfit, varint};
+use crate::{data::Schema, record::Data};
+
+pub(super) struct Protobuf {
+    file: FileDescriptor,
+    /// The type to write, and its position as the body starts with it.
+    written: (MessageDescriptor, Vec<u8>),
+    /// By full name. A recursive type has none, and is read as a map.
+    connect: BTreeMap<String, Arc<Schema>>,
+    settings: Settings,
+}
+
+impl Protobuf {
+    pub(super) fn parse(schema: &RegisteredSchema, settings: Settings) -> Result<Self, String> {
+        let file = files::compile(schema)?;
+        let pool = file.parent_pool().clone();
+        let mut own = pool.all_messages().filter(|message| message.parent_file() == file);
+        let message = match &settings.message {
+            Some(name) => {
+                own.find(|it| it.full_name() == name || it.name() == name).ok_or(format!("it has no message {name}"))?
+            }
+            None => file.messages().next().ok_or("it has no message")?,
+        };
+        // The path alternates between the number of a descriptor's field and an index.
+        let indexes: Vec<i64> = message.path().iter().skip(1).step_by(2).map(|index| i64::from(*index)).collect();
+        let mut position = Vec::new();
+        if indexes != [0] {
+            varint::put_zigzag(&mut position, indexes.len() as i64);
+        }
+        indexes.into_iter().for_each(|index| varint::put_zigzag(&mut position, index));
+        Ok(Self { connect: connect::schemas(&file), file, written: (message, position), settings })
+    }
+
+    fn take_type(&self, body: &mut &[u8]) -> Option<MessageDescriptor> {
+        let mut next = || usize::try_from(varint::take_zigzag(body)?).ok();
+        let count = next()?;
+        let outer = self.file.messages().nth(if count == 0 { 0 } else { next()? })?;
+        (1..count).try_fold(outer, |outer, _| outer.child_messages().nth(next()?))
+    }
+}
+
+impl Format for Protobuf {
+    fn is_text(&self) -> bool {
+        matches!(Known::of(&self.written.0), Some(Known::Wrapper(field)) if matches!(field.kind(), Kind::String | Kind::Bytes))
+    }
+
+    fn encode(&self, data: &Data, _: Option<&[u8]>, out: &mut Vec<u8>) -> Result<(), Misfit> {
+        let (message, position) = &self.written;
+        out.extend_from_slice(position);
+        encode::Encoder { settings: &self.settings, depth: 0 }.message(message, None, &data.value, out)
+    }
+
+    fn decode(&self, mut body: &[u8]) -> Result<Data, Misfit> {
+        let of = self.take_type(&mut body).ok_or_else(|| Misfit::new("it names no message type of the schema"))?;
+        let schema = self.connect.get(of.full_name()).cloned();
+        let message = DynamicMessage::decode(of, body).map_err(|error| Misfit::new(error.to_string()))?;
+        Ok(Data { value: decode::message(&message, schema.as_ref())?, schema })
+    }
+}
