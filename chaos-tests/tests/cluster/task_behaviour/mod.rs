@@ -9,5 +9,6 @@ mod fixture;
 mod offsets;
 mod operations;
 mod originals;
+mod registry;
 mod standalone;
 mod workers;

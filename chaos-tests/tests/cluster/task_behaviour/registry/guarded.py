@@ -1,0 +1,47 @@
+"""A registry with one schema, behind TLS and a login: guarded.py DIRECTORY.
+
+The directory has server.pem. While it has a file `down`, every call fails. Prints its port.
+"""
+
+import base64
+import http.server
+import json
+import pathlib
+import ssl
+import sys
+
+DIRECTORY = pathlib.Path(sys.argv[1])
+SCHEMA = {"type": "record", "name": "Tick", "fields": [{"name": "n", "type": "long"}]}
+BASIC = "Basic " + base64.b64encode(b"user:open-sesame").decode()
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def respond(self, status, body):
+        text = json.dumps(body).encode()
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(text)))
+        self.end_headers()
+        self.wfile.write(text)
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        if self.path == "/token" and self.headers["Authorization"] == BASIC:
+            return self.respond(200, {"access_token": "issued-token"})
+        self.respond(401, {})
+
+    def do_GET(self):
+        if (DIRECTORY / "down").exists():
+            return self.respond(503, {})
+        if self.headers["Authorization"] not in [BASIC, "Bearer issued-token"]:
+            return self.respond(401, {"error_code": 401, "message": f"{self.headers['Authorization']} is not valid"})
+        if self.path == "/base/schemas/ids/7" or self.path.startswith("/base/subjects/"):
+            return self.respond(200, {"id": 7, "schema": json.dumps(SCHEMA)})
+        self.respond(404, {"error_code": 40403})
+
+
+server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.load_cert_chain(DIRECTORY / "server.pem")
+server.socket = tls.wrap_socket(server.socket, server_side=True)
+print("port", server.server_port, flush=True)
+server.serve_forever()

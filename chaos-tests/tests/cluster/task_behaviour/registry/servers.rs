@@ -1,0 +1,91 @@
+//! Apicurio Registry, in memory, and Confluent's Python client.
+
+use std::{fs, path::Path, process::Command};
+
+use serde_json::{Value, json};
+use twinfeed_chaos::{
+    broker::Broker,
+    cache,
+    harness::{
+        Process,
+        http::{self, Request},
+        wait_for,
+    },
+    port::Port,
+};
+
+use super::super::environment::TIMEOUT;
+
+pub(super) const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/task_behaviour/registry");
+const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/registry");
+const API: &str = "/apis/ccompat/v6";
+
+pub(super) struct Registry {
+    port: Port,
+    process: Option<Process>,
+}
+
+impl Registry {
+    /// Reserves an address, at which connections are refused until `start`.
+    pub(super) fn down() -> Self {
+        Self { port: Port::reserve().unwrap(), process: None }
+    }
+
+    pub(super) fn start(&mut self, logs: &Path) {
+        let built = cache::filled("apicurio-2.3.1", |directory| {
+            for file in fs::read_dir(PROJECT)? {
+                let file = file?;
+                fs::copy(file.path(), directory.join(file.file_name()))?;
+            }
+            cache::run(Command::new("mvn").args(["-q", "-B", "-s", "settings.xml", "package"]).current_dir(directory))
+        });
+        // It logs to standard output, which is an unread pipe.
+        let mut java = Command::new("sh");
+        java.args([
+            "-c",
+            r#"exec java -Xmx512m -XX:TieredStopAtLevel=1 -Dquarkus.http.host=127.0.0.1 "$@" >&2"#,
+            "java",
+        ]);
+        java.arg(format!("-Dquarkus.http.port={}", self.port.number())).arg("-jar");
+        java.arg(built.unwrap().join("target/registry-0-runner.jar"));
+        self.process = Some(Process::start("registry", logs, &mut java).unwrap());
+        let subjects = || http::send(&self.address(), &Request::get(&format!("{API}/subjects"))).ok();
+        // The port opens before the server has initialised itself.
+        let has_started =
+            || fs::read_to_string(logs.join("registry.log")).is_ok_and(|log| log.contains("Listening on"));
+        let started = wait_for("the registry", TIMEOUT, || has_started().then(subjects)?.filter(|it| it.status == 200));
+        assert!(started.is_ok(), "{}", self.process.as_ref().unwrap().log_tail());
+    }
+
+    pub(super) fn kill(&mut self) {
+        self.process = None;
+    }
+
+    fn address(&self) -> String {
+        self.port.on_loopback().to_string()
+    }
+
+    pub(super) fn url(&self) -> String {
+        format!("http://{}{API}", self.address())
+    }
+
+    pub(super) fn register_avro(&self, subject: &str, schema: &Value) {
+        let (path, body) = (format!("{API}/subjects/{subject}/versions"), json!({ "schema": schema.to_string() }));
+        let request = Request { method: "POST", body: Some(body.to_string()), ..Request::get(&path) };
+        assert_eq!(http::send(&self.address(), &request).unwrap().status, 200);
+    }
+
+    /// Runs `client.py`, and returns what it prints.
+    pub(super) fn python(&self, verb: &str, arguments: &[&str]) -> Value {
+        let libraries = cache::filled("confluent-python-2.16.2", |directory| {
+            let mut pip = Command::new("python3");
+            pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory);
+            cache::run(pip.args(["--requirement", &format!("{HERE}/requirements.txt")]))
+        });
+        let mut python = Command::new("python3");
+        python.env("PYTHONPATH", libraries.unwrap()).arg(format!("{HERE}/client.py"));
+        let output = python.args([verb, &self.url(), Broker::shared().bootstrap()]).args(arguments).output().unwrap();
+        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        serde_json::from_slice(&output.stdout).unwrap_or_default()
+    }
+}
