@@ -68,7 +68,7 @@ chaos STORY *ARGS:
     cargo build --release --workspace --bins
     target/release/chaos {{STORY}} {{ARGS}}
 
-# Benchmarks this machine and Twinfeed, in about five minutes; `--write` puts the results in docs/performance.md
+# Benchmarks Twinfeed beside librdkafka and Kafka Connect, in about twenty minutes; `--write` puts the results in docs/performance.md
 bench *ARGS:
     cargo build --release --workspace --bins
     target/release/chaos bench {{ARGS}}

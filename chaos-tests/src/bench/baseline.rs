@@ -1,20 +1,23 @@
-//! The baseline for Twinfeed's rates: a plain librdkafka loop with one producer and one partition that sends as fast as
-//! it can, with or without transactions.
+//! The baseline for Twinfeed's rates: a plain librdkafka loop with one producer and one partition that sends at a fixed
+//! rate, or as fast as it can with or without transactions.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::mpsc::{self, Receiver, Sender, TryRecvError},
+    thread::{self, JoinHandle},
+    time::{Duration, Instant, SystemTime},
+};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail};
 use rdkafka::{
     ClientConfig,
     error::{KafkaError, RDKafkaErrorCode},
     producer::{BaseRecord, DefaultProducerContext, Producer as _, ThreadedProducer},
 };
 
-use super::{cpu::Threads, figure::Figure};
+use super::{USUAL_BYTES, cpu::Threads, figure::Figure, stamp};
 use crate::harness::sleep_for;
 
-const WARM_UP: Duration = Duration::from_secs(1);
-const PACED: Duration = Duration::from_secs(4);
+const CONNECT_TIME: Duration = Duration::from_millis(300);
 const ROUNDS: usize = 3;
 const ROUND: Duration = Duration::from_millis(800);
 /// Producer queue limit, worth a fraction of a second. A larger queue would drain long after the round has ended.
@@ -36,14 +39,13 @@ pub(super) struct BaselineThroughput {
     pub(super) cpu_us: Option<Figure>,
 }
 
-/// Results of the loop at a fixed rate.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct BaselineLatency {
-    /// Time from when a record was due until its commit was acknowledged.
-    pub(super) latency_p50_ms: f64,
-    pub(super) latency_p99_ms: f64,
-    /// CPU time of this process, in microseconds per record.
-    pub(super) cpu_us: f64,
+/// The loop at a fixed rate, on its own thread. Each transaction holds the records that became due since the previous one,
+/// stamped with that time.
+pub(super) struct PacedLoop {
+    /// The threads of this process that the loop and its producer have added.
+    threads: Threads,
+    runs: Sender<()>,
+    thread: JoinHandle<Result<()>>,
 }
 
 struct BaselineProducer {
@@ -56,38 +58,27 @@ struct BaselineProducer {
     batch: u64,
 }
 
-/// Produces at a fixed rate. Each transaction holds the records that became due since the previous one.
-pub(super) fn pace(bootstrap: &str, topic: &str, size_bytes: usize, per_second: u64) -> Result<BaselineLatency> {
-    let plain = BaselineProducer::new(bootstrap, topic, size_bytes, Some(TRANSACTION_PAUSE))?;
-    let (began, rate) = (Instant::now(), per_second as f64);
-    let (mut sent, mut waited_ms, mut spent) = (0_u64, Vec::new(), None);
-    while began.elapsed() < WARM_UP + PACED {
-        let due = (began.elapsed().as_secs_f64() * rate) as u64;
-        if due > sent {
-            plain.producer.begin_transaction()?;
-            plain.send(due - sent)?;
-            plain.drain()?;
-            plain.producer.commit_transaction(STEP_MAX)?;
-            let now_ms = began.elapsed().as_secs_f64() * 1e3;
-            if spent.is_some() {
-                waited_ms.extend((sent..due).map(|number| now_ms - number as f64 * 1e3 / rate));
-            }
-            sent = due;
-        }
-        if spent.is_none() && began.elapsed() >= WARM_UP {
-            spent = Some(Threads::of(std::process::id())?);
-        }
-        sleep_for(TRANSACTION_PAUSE);
+impl PacedLoop {
+    /// Begins a transaction every `interval`, or as soon as possible.
+    pub(super) fn start(bootstrap: &str, topic: &str, per_second: u64, interval: Duration) -> Result<Self> {
+        let others = Threads::of(std::process::id())?;
+        let mut producer = BaselineProducer::new(bootstrap, topic, 0, Some(interval))?;
+        let (runs, running) = mpsc::channel();
+        let thread = thread::spawn(move || producer.pace(per_second as f64, interval, &running));
+        // By then the producer has started the threads of its connections.
+        sleep_for(CONNECT_TIME);
+        let threads = Threads::of(std::process::id())?.filtered(|id, _| !others.contains(id));
+        Ok(Self { threads, runs, thread })
     }
-    let ns = Threads::of(std::process::id())?.sum_since(&spent.context("nothing was written")?);
-    waited_ms.sort_by(f64::total_cmp);
-    let quantile = |part: f64| waited_ms[((waited_ms.len() - 1) as f64 * part) as usize];
-    ensure!(!waited_ms.is_empty(), "no transaction ended in time");
-    Ok(BaselineLatency {
-        latency_p50_ms: quantile(0.5),
-        latency_p99_ms: quantile(0.99),
-        cpu_us: ns / 1e3 / waited_ms.len() as f64,
-    })
+
+    pub(super) fn threads(&self) -> Result<Threads> {
+        Ok(Threads::of(std::process::id())?.filtered(|id, _| self.threads.contains(id)))
+    }
+
+    pub(super) fn stop(self) -> Result<()> {
+        drop(self.runs);
+        self.thread.join().map_err(|_| anyhow!("the loop has panicked"))?
+    }
 }
 
 /// Produces records of `size_bytes` to partition 0 of the topic.
@@ -127,6 +118,25 @@ impl BaselineProducer {
         }
         let payload = vec![b'x'; size_bytes];
         Ok(Self { producer, topic: topic.to_owned(), payload, commit_every, batch: STRIDE })
+    }
+
+    fn pace(&mut self, rate: f64, interval: Duration, running: &Receiver<()>) -> Result<()> {
+        let (began, mut next, mut sent) = (SystemTime::now(), Instant::now(), 0);
+        while running.try_recv() == Err(TryRecvError::Empty) {
+            self.producer.begin_transaction()?;
+            let last = (began.elapsed()?.as_secs_f64() * rate) as u64;
+            while sent <= last {
+                self.payload.clear();
+                let due = began + Duration::from_secs_f64(sent as f64 / rate);
+                stamp::write(&mut self.payload, due, sent, USUAL_BYTES);
+                sent += self.send(1)?;
+            }
+            self.drain()?;
+            self.producer.commit_transaction(STEP_MAX)?;
+            next = (next + interval).max(Instant::now() + TRANSACTION_PAUSE);
+            sleep_for(next.saturating_duration_since(Instant::now()));
+        }
+        Ok(())
     }
 
     /// Produces until `until` and returns the number of records that Kafka accepted.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context as _, Result};
 
-/// Cumulative CPU time of one process, by thread.
+/// Cumulative CPU time of one or more processes, by thread.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Threads(BTreeMap<String, (String, u64)>);
 
@@ -23,6 +23,16 @@ impl Threads {
         Ok(Self(threads))
     }
 
+    /// Keeps the threads for which `keep` is true, given their id and name.
+    pub(super) fn filtered(mut self, keep: impl Fn(&str, &str) -> bool) -> Self {
+        self.0.retain(|id, (name, _)| keep(id, name));
+        self
+    }
+
+    pub(super) fn contains(&self, id: &str) -> bool {
+        self.0.contains_key(id)
+    }
+
     /// Returns the nanoseconds since `earlier`, by thread name. Threads that have exited since are not counted.
     pub(super) fn since(&self, earlier: &Self) -> BTreeMap<&str, f64> {
         let mut spent = BTreeMap::new();
@@ -36,6 +46,12 @@ impl Threads {
     /// Returns the nanoseconds since `earlier`, summed over all threads.
     pub(super) fn sum_since(&self, earlier: &Self) -> f64 {
         self.since(earlier).values().sum()
+    }
+}
+
+impl FromIterator<Self> for Threads {
+    fn from_iter<I: IntoIterator<Item = Self>>(processes: I) -> Self {
+        Self(processes.into_iter().flat_map(|threads| threads.0).collect())
     }
 }
 

@@ -1,12 +1,14 @@
 //! `chaos bench`: measures the machine's baseline and Twinfeed in one run, so that their ratios are meaningful.
 //!
-//! `frames`, `merging`, `writer_logic` and `plain` measure components in isolation; `rig` measures the product. The figures
-//! are printed but not checked against bounds, because those would depend on the machine.
+//! `peers` compares the product with a bare librdkafka loop and Kafka Connect. `frames`, `merging`, `writer_logic` and
+//! `baseline` measure components in isolation, and `rig` the product by message size. The figures are printed but not checked
+//! against bounds, because those would depend on the machine.
 
 mod baseline;
 mod cpu;
 pub mod databases;
 mod features;
+mod feed;
 mod figure;
 mod frames;
 mod intervals;
@@ -14,19 +16,23 @@ mod machine;
 mod merging;
 mod page;
 pub mod paired;
+mod peers;
 mod report;
 mod rig;
 mod search;
+mod stamp;
 mod table;
 mod tls;
+mod topics;
 mod writer_logic;
 
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
+pub use self::peers::Part;
 use self::{
-    baseline::{BaselineLatency, BaselineThroughput},
+    baseline::BaselineThroughput,
     figure::Figure,
     frames::FrameReadCost,
     machine::Machine,
@@ -58,7 +64,6 @@ struct Column {
     deciding: Option<WriterLogicCost>,
     idempotent: Option<BaselineThroughput>,
     transactional: Option<BaselineThroughput>,
-    paced: Option<BaselineLatency>,
     dual: Loads,
     single: Loads,
 }
@@ -71,11 +76,30 @@ struct Loads {
     highest: Option<LoadResult>,
 }
 
-/// Measures each message size and prints the tables. With `write`, also puts them into docs/performance.md.
+/// Number of rounds of the comparison with peers.
+pub const ROUNDS: usize = 5;
+
+/// Prints only these parts.
+pub fn run_parts(parts: &[Part], rounds: usize) -> Result<()> {
+    let machine = Machine::inspect()?;
+    println!("{machine}\n");
+    if parts.contains(&Part::Transforms) {
+        println!("{}", features::table()?);
+    }
+    if parts != [Part::Transforms] {
+        println!("{}", peers::table(parts, rounds)?);
+    }
+    Ok(())
+}
+
+/// Compares with peers, measures each message size, and prints the tables. With `write`, also puts them into
+/// docs/performance.md.
 pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
     let began = Instant::now();
     let machine = Machine::inspect()?;
     eprintln!("{machine}");
+    let peers = peers::table(clap::ValueEnum::value_variants(), ROUNDS)?;
+    eprintln!("{peers}");
     let mut rig = BenchCluster::start(TlsScope::None)?;
     let idle_cores = rig.idle_cores()?;
     let columns: Vec<Column> = sizes_bytes.iter().map(|size| Column::measure(*size, &mut rig, machine.cores)).collect();
@@ -87,7 +111,8 @@ pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
         ("Fingerprint modes and transforms", report_progress("fingerprints and transforms", features::table())),
         ("TLS and authentication", report_progress("TLS", tls::table(plain, machine.cores))),
     ];
-    let figures = format!("`just bench`, {machine}\n{}", report::sheet(idle_cores, &further, &columns));
+    let details = report::sheet(idle_cores, &further, &columns);
+    let figures = format!("`just bench`, {machine}\n\n### Compared with peers\n\n{peers}{details}");
     println!("\n{figures}");
     eprintln!("took {} s", began.elapsed().as_secs());
     if write { page::write(&figures) } else { Ok(()) }
@@ -108,9 +133,7 @@ impl Column {
         };
         let idempotent = produce("librdkafka", None);
         let transactional = produce(&format!("librdkafka, a transaction every {every:.1?}"), Some(every));
-        let paced = rig.with_topic(|kafka, topic| baseline::pace(kafka, topic, size_bytes, TYPICAL_RATE));
-        let paced = report_progress(&format!("{size_bytes} B, librdkafka, {TYPICAL_RATE}/s"), paced);
-        Self { size_bytes, reading, merging, deciding, idempotent, transactional, paced, dual, single }
+        Self { size_bytes, reading, merging, deciding, idempotent, transactional, dual, single }
     }
 }
 

@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 
 use super::{
     BUSY_RATE, Column, Loads, TYPICAL_RATE, USUAL_BYTES,
-    baseline::BaselineLatency,
     figure::{Figure, cell, digits, share},
     rig::{LoadResult, ROLES},
     table::Table,
@@ -52,9 +51,6 @@ fn parts(columns: &[Column]) -> Table {
     row("librdkafka, idempotent, records per second", &|c| cell(c.idempotent.and_then(|p| p.per_second)));
     row("librdkafka, transactional, records per second", &|c| cell(c.transactional.and_then(|p| p.per_second)));
     row("… CPU, µs per record", &|c| cell(c.transactional.and_then(|p| p.cpu_us)));
-    let latency = |p: BaselineLatency| format!("{} / {}", digits(p.latency_p50_ms), digits(p.latency_p99_ms));
-    row(&format!("… at {}/s, latency p50 / p99, ms", digits(TYPICAL_RATE as f64)), &|c| cell(c.paced.map(latency)));
-    row("… CPU, µs per record", &|c| cell(c.paced.map(|p| digits(p.cpu_us))));
     table
 }
 
@@ -138,8 +134,8 @@ mod tests {
         let loads = || Loads { calm: None, busy: None, highest: None };
         let (reading, merging, deciding) = (None, None, None);
         let (dual, single) = (loads(), loads());
-        let (idempotent, transactional, paced) = (None, None, None);
-        Column { size_bytes, reading, merging, deciding, idempotent, transactional, paced, dual, single }
+        let (idempotent, transactional) = (None, None);
+        Column { size_bytes, reading, merging, deciding, idempotent, transactional, dual, single }
     }
 
     #[test]

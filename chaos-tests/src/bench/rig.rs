@@ -4,17 +4,20 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr},
-    sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result, ensure};
 use twinfeed_proto::admin::ConnectorStatus;
 
-use super::{cpu::Threads, figure::Figure};
+use super::{
+    cpu::Threads,
+    feed::{self, FeedLoad, StampedFeed},
+    figure::Figure,
+    topics::Topics,
+};
 use crate::harness::{
-    Cluster, ClusterOptions, Distribution, Feed, FeedOptions, Kafka, KafkaOptions, create_topic, delete_topic,
-    exposition, sleep_for, values, wait_for,
+    Cluster, ClusterOptions, Distribution, Kafka, KafkaOptions, exposition, sleep_for, values, wait_for,
 };
 
 const NODES: usize = 3;
@@ -25,11 +28,7 @@ const GONE_MAX: Duration = Duration::from_secs(30);
 const WARM_UP: Duration = Duration::from_secs(1);
 const SLICE: Duration = Duration::from_secs(1);
 /// Fraction of the sent messages that must arrive within the measured time. The last commit may fall just after it.
-const KEPT_MIN: f64 = 0.95;
-/// Skew between the two subscriptions, as between any two real connections.
-const SKEW_MS: u64 = 2;
-/// By default Kafka keeps a deleted topic's data for a minute, and a run could fill the disk.
-const TOPIC: [(&str, &str); 1] = [("file.delete.delay.ms", "1000")];
+pub(super) const KEPT_MIN: f64 = 0.95;
 
 const RELAYED: &str = "twinfeed_relay_bytes_total";
 
@@ -123,31 +122,26 @@ impl BenchCluster {
 
     /// Measures the cores that the idle nodes use.
     pub(super) fn idle_cores(&self) -> Result<f64> {
-        let before = self.sample("", None)?;
+        let before = self.sample("")?;
         sleep_for(2 * SLICE);
-        let now = self.sample("", None)?;
+        let now = self.sample("")?;
         Ok(now.nodes_ns_since(&before) / now.seconds_since(&before) / 1e9)
     }
 
     /// Calls `write` with a temporary topic, for producers other than Twinfeed.
     pub(super) fn with_topic<T>(&mut self, write: impl FnOnce(&str, &str) -> Result<T>) -> Result<T> {
-        let topic = next_topic();
-        create_topic(self.bootstrap(), &topic, &TOPIC)?;
-        let outcome = write(self.bootstrap(), &topic);
-        delete_topic(self.bootstrap(), &topic)?;
-        outcome
+        write(self.bootstrap(), &Topics::create(self.bootstrap(), 1)?.names[0])
     }
 
     /// Sets up a load, measures it and removes it.
     pub(super) fn run_load(&mut self, load: &Load) -> Result<LoadResult> {
         let cluster = &self.cluster;
-        let (topic, bootstrap) = (next_topic(), self.kafka.direct());
-        create_topic(bootstrap, &topic, &TOPIC)?;
-        let feed = Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &load.feed())?;
+        let topics = Topics::create(self.bootstrap(), 1)?;
+        let (topic, Load { lines: subscribers, size_bytes, rate, .. }) = (topics.names[0].clone(), *load);
+        let feed = StampedFeed::start(FeedLoad { streams: 1, rate, size_bytes, subscribers })?;
         let redundancy = if load.lines > 1 { "dual" } else { "single" };
         let mut config = vec![
-            ("websocket.url", feed.url("a")),
-            ("twinfeed.websocket.secondary.url", feed.url("b")),
+            ("websocket.url", feed.url(0)),
             ("kafka.topic", topic.clone()),
             ("twinfeed.redundancy", redundancy.to_owned()),
             // The default limit would be mistaken for the limit of the machine.
@@ -155,26 +149,24 @@ impl BenchCluster {
         ];
         config.extend(load.interval_ms.map(|ms| ("twinfeed.commit.interval.ms", ms.to_string())));
         cluster.admin.create(&topic, &config)?;
-        let carried = self.measure(load, &topic, &feed);
+        let carried = self.measure(load, &topic);
         self.cluster.admin.delete(&topic)?;
         let own = label(&topic);
         wait_for("the connector to stop", GONE_MAX, || {
             let is_gone = |http: &str| exposition(http).is_ok_and(|text| !text.contains(&own));
             self.cluster.nodes.iter().all(|node| is_gone(&node.http)).then_some(())
         })?;
-        drop(feed);
-        delete_topic(self.bootstrap(), &topic)?;
         carried
     }
 
-    fn measure(&self, load: &Load, connector: &str, feed: &Feed) -> Result<LoadResult> {
+    fn measure(&self, load: &Load, connector: &str) -> Result<LoadResult> {
         wait_for("the stream to flow", SETTLE_MAX, || self.flowing(load, connector))?;
         sleep_for(WARM_UP);
         let roles = self.flowing(load, connector).context("the stream stopped flowing")?;
-        let mut moments = vec![self.sample(connector, Some(feed))?];
+        let mut moments = vec![self.sample(connector)?];
         for _ in 0..load.seconds {
             sleep_for(SLICE);
-            moments.push(self.sample(connector, Some(feed))?);
+            moments.push(self.sample(connector)?);
         }
         let after = self.flowing(load, connector);
         let is_steady = after.as_ref().is_some_and(|now| now.owner == roles.owner && now.standby == roles.standby);
@@ -199,7 +191,7 @@ impl BenchCluster {
         connector.status.filter(|status| is_whole && status.records_committed > 0)
     }
 
-    fn sample(&self, connector: &str, feed: Option<&Feed>) -> Result<CounterSample> {
+    fn sample(&self, connector: &str) -> Result<CounterSample> {
         let (own, mut series) = (label(connector), String::new());
         let nodes = &self.cluster.nodes;
         for node in nodes {
@@ -208,39 +200,18 @@ impl BenchCluster {
                 .filter(|line| line.contains(&own) || line.starts_with(RELAYED))
                 .for_each(|line| series.extend([line, "\n"]));
         }
-        let of = |pid: Option<u32>| pid.map_or_else(|| Ok(Threads::default()), Threads::of);
         Ok(CounterSample {
             at: Instant::now(),
             nodes: nodes.iter().map(|node| Threads::of(self.cluster.pid(&node.name)?)).collect::<Result<_>>()?,
-            feed: of(feed.map(|feed| feed.process().pid()))?,
-            broker: of(self.kafka.pid())?,
+            feed: Threads::of(std::process::id())?.filtered(|_, name| name == feed::THREAD),
+            broker: self.kafka.pid().map_or_else(|| Ok(Threads::default()), Threads::of)?,
             series,
         })
     }
 }
 
-/// Returns a topic name that is unique on the shared broker.
-fn next_topic() -> String {
-    static LOADS: AtomicUsize = AtomicUsize::new(0);
-    format!("t-bench-{}-{}", std::process::id(), LOADS.fetch_add(1, Ordering::Relaxed))
-}
-
 fn label(connector: &str) -> String {
     format!("connector=\"{connector}\"")
-}
-
-impl Load {
-    fn feed(&self) -> FeedOptions {
-        FeedOptions {
-            rate: Some(self.rate),
-            size_bytes: self.size_bytes as u64,
-            repeats: 0.0,
-            skew_ms: SKEW_MS,
-            jitter_ms: 0,
-            subscribers: self.lines,
-            ..FeedOptions::default()
-        }
-    }
 }
 
 impl CounterSample {

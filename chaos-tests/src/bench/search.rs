@@ -5,9 +5,24 @@ const CLOSE_ENOUGH: f64 = 1.1;
 /// Factors for the next attempt after a success and after a failure, while only one bound is known.
 const UP: f64 = 1.5;
 const DOWN: f64 = 0.7;
+const NEAR: f64 = 1.09;
 
 /// Tries up to `tries_max` rates, starting at `first`. Returns the result of `try_rate` for the highest sustained one.
-pub(super) fn highest<T>(first: f64, tries_max: usize, mut try_rate: impl FnMut(u64) -> Option<T>) -> Option<T> {
+pub(super) fn highest<T>(first: f64, tries_max: usize, try_rate: impl FnMut(u64) -> Option<T>) -> Option<T> {
+    search(first, (UP, DOWN), tries_max, try_rate)
+}
+
+/// Like `highest`, in small steps from the result of an earlier search.
+pub(super) fn highest_near<T>(first: f64, tries_max: usize, try_rate: impl FnMut(u64) -> Option<T>) -> Option<T> {
+    search(first, (NEAR, 1.0 / NEAR), tries_max, try_rate)
+}
+
+fn search<T>(
+    first: f64,
+    (up, down): (f64, f64),
+    tries_max: usize,
+    mut try_rate: impl FnMut(u64) -> Option<T>,
+) -> Option<T> {
     let (mut kept, mut broken): (Option<(f64, T)>, Option<f64>) = (None, None);
     let mut next = first;
     for _ in 0..tries_max {
@@ -18,8 +33,8 @@ pub(super) fn highest<T>(first: f64, tries_max: usize, mut try_rate: impl FnMut(
         next = match (&kept, broken) {
             (Some((kept, _)), Some(broken)) if broken / kept < CLOSE_ENOUGH => break,
             (Some((kept, _)), Some(broken)) => (kept * broken).sqrt(),
-            (Some((kept, _)), None) => kept * UP,
-            (None, _) => next * DOWN,
+            (Some((kept, _)), None) => kept * up,
+            (None, _) => next * down,
         };
     }
     kept.map(|(_, carried)| carried)

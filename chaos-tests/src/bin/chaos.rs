@@ -93,7 +93,7 @@ enum Command {
     },
     /// Print results as a Markdown table.
     Table { files: Vec<PathBuf> },
-    /// Benchmark Twinfeed against this machine's baseline.
+    /// Benchmark Twinfeed against a bare librdkafka loop and Kafka Connect.
     Bench {
         /// Message sizes in bytes. Each takes about a minute.
         #[arg(long, value_delimiter = ',', default_value = "100,200,1000,2000", value_parser = value_parser!(u16).range(16..))]
@@ -101,6 +101,12 @@ enum Command {
         /// Write the tables into docs/performance.md.
         #[arg(long)]
         write: bool,
+        /// Measure only these parts.
+        #[arg(long, value_delimiter = ',', conflicts_with_all = ["sizes", "write"])]
+        only: Vec<bench::Part>,
+        /// Number of rounds for `--only`.
+        #[arg(long, requires = "only", default_value_t = bench::ROUNDS)]
+        rounds: usize,
     },
     /// Benchmark the JDBC source and sink against psql's \copy on PostgreSQL.
     BenchDatabases {
@@ -137,7 +143,10 @@ fn main() -> Result<ExitCode> {
             print!("{}", results::table(&all));
             Ok(ExitCode::SUCCESS)
         }
-        Some(Command::Bench { sizes, write }) => {
+        Some(Command::Bench { only, rounds, .. }) if !only.is_empty() => {
+            bench::run_parts(&only, rounds).map(|()| ExitCode::SUCCESS)
+        }
+        Some(Command::Bench { sizes, write, .. }) => {
             let sizes: Vec<usize> = sizes.into_iter().map(usize::from).collect();
             bench::run(&sizes, write).map(|()| ExitCode::SUCCESS)
         }

@@ -83,7 +83,7 @@ pub fn records(bootstrap: &str, topic: &str) -> Result<Vec<StoredRecord>> {
 }
 
 /// Creates a consumer of partition 0 of these topics.
-pub(super) fn reader<'a>(
+pub(crate) fn reader<'a>(
     bootstrap: &str,
     topics: impl IntoIterator<Item = &'a String>,
     from: Offset,

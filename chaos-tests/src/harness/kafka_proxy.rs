@@ -83,6 +83,8 @@ struct Shared {
     /// Number of the last release.
     released: watch::Sender<u64>,
     seen: [AtomicU64; APIS],
+    /// Client connections that are open now.
+    connections: AtomicU64,
     touched: AtomicU64,
     /// Requests held now.
     held: AtomicU64,
@@ -106,6 +108,7 @@ impl KafkaProxy {
             rules: Mutex::default(),
             released: watch::Sender::new(0),
             seen: [const { AtomicU64::new(0) }; APIS],
+            connections: AtomicU64::new(0),
             touched: AtomicU64::new(0),
             held: AtomicU64::new(0),
             late: AtomicU64::new(0),
@@ -147,6 +150,16 @@ impl KafkaProxy {
     /// Returns the number of requests of this type so far.
     pub fn seen(&self, api: Api) -> u64 {
         self.shared.seen[api as usize].load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of requests of all types so far.
+    pub fn requests(&self) -> u64 {
+        self.shared.seen.iter().map(|seen| seen.load(Ordering::Relaxed)).sum()
+    }
+
+    /// Returns the number of open connections.
+    pub fn connections(&self) -> u64 {
+        self.shared.connections.load(Ordering::Relaxed)
     }
 
     /// Returns the number of requests that a rule has affected, which proves that the fault occurred.
@@ -246,6 +259,7 @@ async fn run(mut client: TcpStream, shared: Arc<Shared>) {
     let target = *shared.target.borrow();
     let Some(target) = target else { return };
     let Some(mut server) = dial(&client, target).await else { return };
+    shared.connections.fetch_add(1, Ordering::Relaxed);
     let whole = {
         let ((client_in, client_out), (server_in, server_out)) = (client.split(), server.split());
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
@@ -262,6 +276,7 @@ async fn run(mut client: TcpStream, shared: Arc<Shared>) {
             result = read_responses(server_in, client_out, &owed, &shared) => result,
         }
     };
+    shared.connections.fetch_sub(1, Ordering::Relaxed);
     if whole.is_err() {
         reset(&client);
     }

@@ -9,13 +9,23 @@ use rdkafka::{
 
 /// Creates a topic with one partition and these settings.
 pub fn create_topic(bootstrap: &str, topic: &str, settings: &[(&str, &str)]) -> Result<()> {
-    let new = NewTopic::new(topic, 1, TopicReplication::Fixed(1));
-    let new = settings.iter().fold(new, |new, (key, value)| new.set(key, value));
-    done(wait(admin(bootstrap)?.create_topics([&new], &AdminOptions::new()))??)
+    create_topics(bootstrap, &[topic], settings)
+}
+
+pub fn create_topics(bootstrap: &str, topics: &[&str], settings: &[(&str, &str)]) -> Result<()> {
+    let new = topics.iter().map(|topic| {
+        let new = NewTopic::new(topic, 1, TopicReplication::Fixed(1));
+        settings.iter().fold(new, |new, (key, value)| new.set(key, value))
+    });
+    done(wait(admin(bootstrap)?.create_topics(&new.collect::<Vec<_>>(), &AdminOptions::new()))??)
 }
 
 pub fn delete_topic(bootstrap: &str, topic: &str) -> Result<()> {
-    done(wait(admin(bootstrap)?.delete_topics(&[topic], &AdminOptions::new()))??)
+    delete_topics(bootstrap, &[topic])
+}
+
+pub fn delete_topics(bootstrap: &str, topics: &[&str]) -> Result<()> {
+    done(wait(admin(bootstrap)?.delete_topics(topics, &AdminOptions::new()))??)
 }
 
 fn admin(bootstrap: &str) -> Result<AdminClient<DefaultClientContext>> {

@@ -7,7 +7,6 @@
 //! compared by status and error count; `definitions.json` has the keys of one such response.
 
 mod differences;
-pub(crate) mod worker;
 
 use std::{
     collections::BTreeMap,
@@ -21,13 +20,13 @@ use twinfeed_chaos::{
     broker::Broker,
     harness::{
         Cluster, ClusterOptions, Feed, FeedOptions,
+        connect::Worker,
         http::{self, HttpResponse, Request},
         sleep_for,
     },
 };
 
 use differences::Differences;
-use worker::Worker;
 
 /// The feed URL in the recording, at which nothing listens.
 const UNREACHABLE_URL: &str = "ws://127.0.0.1:9/ws";

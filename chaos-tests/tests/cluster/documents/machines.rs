@@ -16,12 +16,12 @@ use tempfile::TempDir;
 use twinfeed_chaos::{
     broker::Broker,
     harness::{
-        Admin, Feed, FeedOptions, Process, RAFT_TIMEOUTS, binary, create_topic, delete_topic, sleep_for, wait_for,
+        Admin, Feed, FeedOptions, Process, RAFT_TIMEOUTS, binary, connect::Worker, create_topic, delete_topic,
+        sleep_for, wait_for,
     },
 };
 
 use super::page::{Block, Page, Step};
-use crate::connect_rest::worker::Worker;
 
 const MACHINES: usize = 3;
 const SETTLE_MAX: Duration = Duration::from_secs(60);

@@ -5,12 +5,14 @@ use std::{fs, process::Command};
 use serde_json::Value;
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Process, binary},
+    harness::{
+        Process, binary,
+        connect::{SOURCES, jars, java},
+    },
     maven,
 };
 
 use super::environment::Environment;
-use crate::connect_rest::worker::{SOURCES, jars, java};
 
 /// The settings of Kafka's `connect-standalone.properties`, with a free port and frequent flushes.
 const WORKER: &str = "key.converter=org.apache.kafka.connect.json.JsonConverter

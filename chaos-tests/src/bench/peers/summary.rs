@@ -1,0 +1,70 @@
+//! The table of a comparison. Each ratio is taken within a round, and each figure is the median of the rounds. Pure.
+
+use super::{Comparison, Results, SLOW_RATE, SLOW_STREAMS, observer::Sample};
+use crate::bench::{
+    BUSY_RATE, TYPICAL_RATE,
+    figure::{Figure, cell, digits},
+    table::Table,
+};
+
+/// One figure of one producer, by round.
+type Rounds = Vec<Option<f64>>;
+
+pub(super) fn table(all: &Comparison) -> Table {
+    let columns = ["Twinfeed, dual", "bare librdkafka", "ratio", "Kafka Connect", "ratio"];
+    let mut table = Table::new("", columns.map(str::to_owned));
+    let mut row = |name: &str, of: &dyn Fn(&Results) -> Rounds, bare: Option<Rounds>| {
+        let (own, bare, connect) = (of(&all.twinfeed), bare.unwrap_or_else(|| of(&all.bare)), of(&all.connect));
+        table.row(name, [median(&own), median(&bare), ratio(&own, &bare), median(&connect), ratio(&own, &connect)]);
+    };
+    let (typical, busy) = (digits(TYPICAL_RATE as f64), digits(BUSY_RATE as f64));
+    let cpu_us = |sample: &Sample| Some(sample.cpu_us());
+    let (p50, p99) = (|it: &Sample| Some(it.reception?.p50_ms), |it: &Sample| Some(it.reception?.p99_ms));
+    let commits = |sample: &Sample| Some(sample.reception?.markers_per_second);
+    row(&format!("{typical}/s: latency p50, ms"), &|it| each(&it.typical, p50), None);
+    row("… p99, ms", &|it| each(&it.typical, p99), None);
+    row("… CPU, µs per message", &|it| each(&it.typical, cpu_us), Some(each(&all.bare_paced, cpu_us)));
+    row("… at transactions per second", &|it| each(&it.typical, commits), Some(each(&all.bare_paced, commits)));
+    row(&format!("{busy}/s: CPU, µs per message"), &|it| each(&it.busy, cpu_us), None);
+    row("highest rate, messages per second", &|it| it.highest.clone(), None);
+    row(&format!("{SLOW_STREAMS} topics at {SLOW_RATE}/s: cores"), &|it| each(&it.many, |it| Some(it.cores)), None);
+    row("… latency p50, ms", &|it| each(&it.many, p50), None);
+    row("… p99, ms", &|it| each(&it.many, p99), None);
+    row("one connector: requests per transaction", &|it| vec![it.kafka.map(|it| it.requests_per_transaction)], None);
+    row("… connections to the broker", &|it| vec![it.kafka.map(|it| it.connections as f64)], None);
+    table
+}
+
+fn each(samples: &[Option<Sample>], of: impl Fn(&Sample) -> Option<f64>) -> Rounds {
+    samples.iter().map(|sample| of(sample.as_ref()?)).collect()
+}
+
+/// Formats the median, and says so if some rounds have no figure.
+fn median(rounds: &Rounds) -> String {
+    match (Figure::of(rounds.iter().flatten().copied()), rounds.iter().flatten().count()) {
+        (Some(figure), 1) if rounds.len() == 1 => digits(figure.median),
+        (Some(figure), measured) if measured < rounds.len() => format!("{figure} ({measured} of {})", rounds.len()),
+        (figure, _) => cell(figure),
+    }
+}
+
+fn ratio(own: &Rounds, other: &Rounds) -> String {
+    let ratios = own.iter().zip(other).filter_map(|(own, other)| Some((*own)? / (*other)?));
+    cell(Figure::of(ratios).map(|ratio| format!("{:.2}", ratio.median)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ratios_are_taken_within_rounds_and_failed_rounds_are_shown() {
+        let mut all = Comparison::default();
+        all.twinfeed.highest = vec![Some(100.0), Some(300.0), Some(200.0), None];
+        all.bare.highest = vec![Some(400.0), Some(400.0), Some(250.0), Some(400.0)];
+        let text = table(&all).to_string();
+        let line = text.lines().find(|line| line.contains("highest rate")).unwrap();
+        let cells: Vec<&str> = line.split('|').skip(2).take(5).map(str::trim).collect();
+        assert_eq!(cells, ["200 ±50 % (3 of 4)", "400 ±38 %", "0.75", "-", "-"]);
+    }
+}
