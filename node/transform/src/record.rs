@@ -103,6 +103,12 @@ impl ChainRecord {
         }
     }
 
+    /// Takes the value of a part, to be replaced. Unless it is shared, it can then be changed without a copy.
+    pub(crate) fn take(&mut self, side: RecordPart) -> Value {
+        let data = if side == RecordPart::Key { &mut self.key } else { &mut self.value };
+        std::mem::replace(&mut data.value, Value::Null)
+    }
+
     pub(crate) fn set(&mut self, side: RecordPart, data: Data) {
         match side {
             RecordPart::Key => self.key = data,

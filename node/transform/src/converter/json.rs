@@ -40,7 +40,11 @@ impl Settings {
             return Ok(None);
         }
         let writer = Writer { is_numeric: self.is_numeric, uses_defaults: self.uses_defaults, is_lenient: false };
-        let members = if let Value::Struct(structure) = value { structure.values().len() } else { 1 };
+        let members = match value {
+            Value::Struct(structure) => structure.values().len(),
+            Value::Map(map) => map.len(),
+            _ => 1,
+        };
         let mut json = String::new();
         if self.has_schemas {
             let head = schema.as_ref().map(|schema| schemas.get(schema, || writer.head(schema))).transpose()?;
@@ -165,7 +169,9 @@ impl Writer {
     }
 
     fn write_name(json: &mut String, is_first: bool, name: &str) {
-        json.push_str(if is_first { "" } else { "," });
+        if !is_first {
+            json.push(',');
+        }
         write_string(json, name);
         json.push(':');
     }

@@ -7,6 +7,8 @@
 
 use std::{collections::HashMap, sync::Arc};
 
+use smallvec::SmallVec;
+
 const CAPACITY: u32 = 16;
 /// Java's maximum table size.
 const CAPACITY_MAX: u32 = 1 << 30;
@@ -22,8 +24,8 @@ pub struct JavaMap<V> {
     entries: Vec<Entry<V>>,
     /// The size of Java's table; None for insertion order.
     capacity: Option<u32>,
-    /// The position of each key in `entries`; empty while the map is small.
-    index: HashMap<Arc<str>, usize>,
+    /// The position of each key in `entries`; None while the map is small.
+    index: Option<HashMap<Arc<str>, usize>>,
 }
 
 #[derive(Debug, Clone)]
@@ -35,7 +37,12 @@ struct Entry<V> {
 
 /// `String.hashCode`, spread as `HashMap` does.
 fn spread_hash(key: &str) -> u32 {
-    let hash = key.encode_utf16().fold(0_u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(u32::from(unit)));
+    let add = |hash: u32, unit: u32| hash.wrapping_mul(31).wrapping_add(unit);
+    let hash = if key.is_ascii() {
+        key.bytes().map(u32::from).fold(0, add)
+    } else {
+        key.encode_utf16().map(u32::from).fold(0, add)
+    };
     hash ^ (hash >> 16)
 }
 
@@ -76,7 +83,7 @@ impl<V> JavaMap<V> {
     }
 
     fn with_table(capacity: Option<u32>) -> Self {
-        Self { entries: Vec::new(), capacity, index: HashMap::new() }
+        Self { entries: Vec::new(), capacity, index: None }
     }
 
     pub(crate) fn is_linked(&self) -> bool {
@@ -93,48 +100,47 @@ impl<V> JavaMap<V> {
         self.entries.len()
     }
 
-    fn position(&self, key: &str) -> Option<usize> {
-        if self.entries.len() > INDEXED {
-            return self.index.get(key).copied();
+    /// Makes space for this many more entries. Unlike Java's capacity, it does not affect their order.
+    pub(crate) fn reserve(&mut self, entries: usize) {
+        self.entries.reserve(entries);
+    }
+
+    fn position(&self, key: &str, hash: u32) -> Option<usize> {
+        match &self.index {
+            Some(index) => index.get(key).copied(),
+            None => self.entries.iter().position(|entry| entry.hash == hash && *entry.key == *key),
         }
-        self.entries.iter().position(|entry| *entry.key == *key)
     }
 
     /// Returns the value of `key`.
     pub fn get(&self, key: &str) -> Option<&V> {
-        self.position(key).map(|position| &self.entries[position].value)
+        self.position(key, spread_hash(key)).map(|position| &self.entries[position].value)
     }
 
     /// Inserts an entry. An existing key gets the new value and keeps its position.
     pub fn put(&mut self, key: Arc<str>, value: V) {
-        if let Some(position) = self.position(&key) {
-            self.entries[position].value = value;
-            return;
-        }
         let hash = spread_hash(&key);
-        if let Some(capacity) = self.capacity {
-            let in_place = |entry: &&Entry<V>| (entry.hash ^ hash) & (capacity - 1) == 0;
-            let mut capacity = capacity;
-            if capacity < MIN_TREEIFY_CAPACITY && self.entries.iter().filter(in_place).count() >= TREEIFY_THRESHOLD {
-                capacity *= 2;
-            }
-            if self.entries.len() as u64 + 1 > u64::from(capacity) * 3 / 4 && capacity < CAPACITY_MAX {
-                capacity *= 2;
-            }
-            self.capacity = Some(capacity);
+        match self.position(&key, hash) {
+            Some(position) => self.entries[position].value = value,
+            None => self.push(Entry { hash, key, value }),
         }
-        self.entries.push(Entry { hash, key: Arc::clone(&key), value });
-        match self.entries.len() {
-            ..=INDEXED => {}
-            count if count == INDEXED + 1 => self.build_index(),
-            count => {
-                self.index.insert(key, count - 1);
-            }
+    }
+
+    fn push(&mut self, entry: Entry<V>) {
+        if let Some(capacity) = &mut self.capacity {
+            *capacity = grown(*capacity, &self.entries, entry.hash);
+        }
+        if let Some(index) = &mut self.index {
+            index.insert(Arc::clone(&entry.key), self.entries.len());
+        }
+        self.entries.push(entry);
+        if self.entries.len() == INDEXED + 1 {
+            self.build_index();
         }
     }
 
     pub(crate) fn remove(&mut self, key: &str) {
-        if let Some(position) = self.position(key) {
+        if let Some(position) = self.position(key, spread_hash(key)) {
             self.entries.remove(position);
             self.build_index();
         }
@@ -142,29 +148,58 @@ impl<V> JavaMap<V> {
 
     fn build_index(&mut self) {
         let positions = self.entries.iter().enumerate().map(|(position, entry)| (Arc::clone(&entry.key), position));
-        self.index = if self.entries.len() > INDEXED { positions.collect() } else { HashMap::new() };
+        self.index = (self.entries.len() > INDEXED).then(|| positions.collect());
+    }
+
+    /// Returns the mask that selects a hash's bucket. In insertion order, there is only one.
+    fn bucket_mask(&self) -> u32 {
+        self.capacity.map_or(0, |capacity| capacity - 1)
     }
 
     /// Iterates in Java's order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &V)> {
-        let mut order: Vec<&Entry<V>> = self.entries.iter().collect();
-        if let Some(capacity) = self.capacity {
-            // The sort is stable: entries of one bucket keep their insertion order, however often the table has grown.
-            order.sort_by_key(|entry| entry.hash & (capacity - 1));
+        // Entries of one bucket keep their insertion order, however often the table has grown.
+        let rank =
+            |(position, entry): (usize, &Entry<V>)| u64::from(entry.hash & self.bucket_mask()) << 32 | position as u64;
+        let mut order: SmallVec<[u64; INDEXED]> = self.entries.iter().enumerate().map(rank).collect();
+        order.sort_unstable();
+        order.into_iter().map(|rank| &self.entries[rank as u32 as usize]).map(|entry| (&entry.key, &entry.value))
+    }
+
+    /// `map = new HashMap<>(map)`, which changes the order with the size of the table.
+    pub(crate) fn rehash_as_copy(&mut self) {
+        let (mask, entries) = (self.bucket_mask(), &mut self.entries);
+        if !entries.is_sorted_by_key(|entry| entry.hash & mask) {
+            entries.sort_by_key(|entry| entry.hash & mask);
+            self.build_index();
         }
-        order.into_iter().map(|entry| (&entry.key, &entry.value))
+        let first = if self.is_empty() { CAPACITY } else { capacity_for(self.len()) };
+        let insertions = self.entries.iter().enumerate().skip(TREEIFY_THRESHOLD);
+        self.capacity =
+            Some(insertions.fold(first, |capacity, (at, entry)| grown(capacity, &self.entries[..at], entry.hash)));
     }
 }
 
 impl<V: Clone> JavaMap<V> {
     /// `new HashMap<>(map)`.
     pub(crate) fn copy_of(map: &Self) -> Self {
-        let mut copy = if map.is_empty() { Self::hashed() } else { Self::with_table(Some(capacity_for(map.len()))) };
-        for (key, value) in map.iter() {
-            copy.put(Arc::clone(key), value.clone());
-        }
+        let mut copy = map.clone();
+        copy.rehash_as_copy();
         copy
     }
+}
+
+/// Returns the size of a table with these entries after one with `hash` is added.
+fn grown<V>(mut capacity: u32, entries: &[Entry<V>], hash: u32) -> u32 {
+    let in_bucket = |entry: &&Entry<V>| (entry.hash ^ hash) & (capacity - 1) == 0;
+    let may_be_crowded = capacity < MIN_TREEIFY_CAPACITY && entries.len() >= TREEIFY_THRESHOLD;
+    if may_be_crowded && entries.iter().filter(in_bucket).count() >= TREEIFY_THRESHOLD {
+        capacity *= 2;
+    }
+    if entries.len() as u64 + 1 > u64::from(capacity) * 3 / 4 && capacity < CAPACITY_MAX {
+        capacity *= 2;
+    }
+    capacity
 }
 
 /// Maps are equal if they have the same entries, in any order.
@@ -215,5 +250,22 @@ mod tests {
             map.put(Arc::from(word.as_str()), 0);
         }
         assert_eq!(map.capacity, Some(32));
+    }
+
+    #[test]
+    fn a_rehashed_map_equals_one_that_is_filled_again() {
+        let colliding = (0..16).map(|bits| (0..4).map(|bit| ["Aa", "BB"][bits >> bit & 1]).collect::<String>());
+        let distinct = (0..70).map(|number| format!("{}é", number * 37));
+        for (words, empty) in [colliding.collect::<Vec<_>>(), distinct.collect()].iter().flat_map(|words| {
+            (1..=words.len())
+                .flat_map(|count| [JavaMap::hashed(), JavaMap::linked()].map(|empty| (&words[..count], empty)))
+        }) {
+            let (mut map, mut filled) = (empty, JavaMap::with_table(Some(capacity_for(words.len()))));
+            words.iter().zip(0..).for_each(|(word, number)| map.put(Arc::from(word.as_str()), number));
+            map.iter().for_each(|(key, value)| filled.put(Arc::clone(key), *value));
+            map.rehash_as_copy();
+            assert_eq!((keys(&map), map.capacity), (keys(&filled), filled.capacity));
+            assert!(filled == map, "every key is found");
+        }
     }
 }

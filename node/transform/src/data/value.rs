@@ -118,7 +118,7 @@ impl Value {
             Self::Null => text.push_str("null"),
             Self::Boolean(value) => text.push_str(if *value { "true" } else { "false" }),
             Self::Int8(_) | Self::Int16(_) | Self::Int32(_) | Self::Int64(_) => {
-                let _ = write!(text, "{}", self.as_integer().unwrap_or_default());
+                text.push_str(itoa::Buffer::new().format(self.as_integer().unwrap_or_default()));
             }
             Self::Float32(value) => text.push_str(&print_float(*value)),
             Self::Float64(value) => write_double(text, *value),

@@ -1,5 +1,6 @@
 //! JSON parsing and writing compatible with Connect's JsonConverter, which uses Jackson.
 
+mod names;
 mod read;
 mod write;
 

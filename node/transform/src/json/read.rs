@@ -1,8 +1,9 @@
 //! JSON parsing as in JsonConverter. Objects become maps, and [`Numbers`] decides what numbers become. Leading zeros are
 //! accepted, and anything after the first value is ignored.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
+use super::names;
 use crate::{
     data::{Decimal, JavaMap, Value},
     exception::{Exception, data},
@@ -16,6 +17,10 @@ const STRING_CHARS_MAX: usize = 20_000_000;
 
 /// Every integer with this many digits fits into a long.
 const LONG_DIGITS: usize = 18;
+
+/// An object starts with space for this many members, unless the text is so long that many small objects would waste much.
+const USUAL_MEMBERS: usize = 16;
+const RESERVING_BYTES_MAX: usize = 2_048;
 
 /// The values that numbers are read as. An integer that fits into a long is always a long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,7 +109,7 @@ impl<'a> Reader<'a> {
         match self.peek()? {
             b'{' => self.object(),
             b'[' => self.array(),
-            b'"' => self.string(STRING_CHARS_MAX).map(Value::String),
+            b'"' => self.string(STRING_CHARS_MAX).map(Value::string),
             b't' => self.word("true", Value::Boolean(true)),
             b'f' => self.word("false", Value::Boolean(false)),
             b'n' => self.word("null", Value::Null),
@@ -125,6 +130,9 @@ impl<'a> Reader<'a> {
 
     fn object(&mut self) -> Option<Value> {
         let mut members = if self.numbers == Numbers::Decimal { JavaMap::linked() } else { JavaMap::hashed() };
+        if self.text.len() <= RESERVING_BYTES_MAX {
+            members.reserve(USUAL_MEMBERS);
+        }
         self.members(|reader, name| reader.value().map(|value| members.put(name, value)))?;
         Some(Value::map(members))
     }
@@ -137,7 +145,7 @@ impl<'a> Reader<'a> {
                 if self.peek()? != b'"' {
                     return None;
                 }
-                let name = self.string(NAME_CHARS_MAX)?;
+                let name = names::shared(&self.string(NAME_CHARS_MAX)?);
                 self.take(b':')?;
                 member(self, name)?;
                 match self.peek()? {
@@ -168,26 +176,28 @@ impl<'a> Reader<'a> {
         Some(Value::Array(Arc::new(values)))
     }
 
-    fn string(&mut self, chars_max: usize) -> Option<Arc<str>> {
+    fn string(&mut self, chars_max: usize) -> Option<Cow<'a, str>> {
         self.at += 1;
         let start = self.at;
         let mut unescaped = String::new();
         let mut copied = start;
         loop {
-            match *self.text.as_bytes().get(self.at)? {
+            let rest = &self.text.as_bytes()[self.at..];
+            let plain = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..0x20))?;
+            self.at += plain;
+            match rest[plain] {
                 b'"' => break,
                 b'\\' => {
                     unescaped.push_str(&self.text[copied..self.at]);
                     unescaped.push(self.escape()?);
                     copied = self.at;
                 }
-                ..0x20 => return None,
-                _ => self.at += 1,
+                _ => return None,
             }
         }
         let last = &self.text[copied..self.at];
         self.at += 1;
-        let text: Arc<str> = if copied == start { Arc::from(last) } else { Arc::from(unescaped + last) };
+        let text = if copied == start { Cow::Borrowed(last) } else { Cow::Owned(unescaped + last) };
         let is_short = text.len() <= chars_max || text.encode_utf16().count() <= chars_max;
         is_short.then_some(text)
     }
@@ -224,14 +234,14 @@ impl<'a> Reader<'a> {
 
     fn number(&mut self) -> Option<Value> {
         let rest = &self.text[self.at..];
+        if let Some((integer, length)) = short_integer(rest.as_bytes()) {
+            self.at += length;
+            return Some(Value::Int64(integer));
+        }
         let length =
             rest.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E')).count();
         let number = &rest[..length];
         let unsigned = number.strip_prefix('-').unwrap_or(number);
-        if unsigned.len() <= LONG_DIGITS && unsigned.bytes().all(|byte| byte.is_ascii_digit()) {
-            self.at += length;
-            return number.parse().ok().map(Value::Int64);
-        }
         let (significand, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
         let (whole, fraction) = significand.split_once('.').unwrap_or((significand, "0"));
         let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -267,6 +277,16 @@ impl<'a> Reader<'a> {
             _ => decimal.has_usable_scale().then(|| Value::Decimal(Arc::new(decimal))),
         }
     }
+}
+
+/// Returns the integer at the start of `text` and its length, if it certainly fits into a long.
+fn short_integer(text: &[u8]) -> Option<(i64, usize)> {
+    let sign = usize::from(text.first() == Some(&b'-'));
+    let digits = text[sign..].iter().take(LONG_DIGITS).take_while(|byte| byte.is_ascii_digit());
+    let (magnitude, length) =
+        digits.fold((0, sign), |(sum, length), digit| (sum * 10 + i64::from(digit - b'0'), length + 1));
+    let is_whole = length > sign && !matches!(text.get(length), Some(b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E'));
+    is_whole.then_some((if sign == 0 { magnitude } else { -magnitude }, length))
 }
 
 #[cfg(test)]
@@ -313,6 +333,8 @@ mod tests {
     fn numbers_are_truncated_and_rounded_as_in_java() {
         let numbers = [
             ("007", Value::Int64(7)),
+            ("-999999999999999999", Value::Int64(-999_999_999_999_999_999)),
+            ("-9223372036854775808", Value::Int64(i64::MIN)),
             ("18446744073709551617", Value::Int64(1)),
             ("1e2", Value::Float64(100.0)),
             ("1e400", Value::Float64(f64::INFINITY)),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Transform, require_map, require_struct};
+use super::{Transform, edit_map, require_struct};
 use crate::{
     cache::SchemaCache,
     data::{
@@ -226,12 +226,12 @@ impl Transform for Cast {
         let value = match (self.whole, &schema) {
             (Some(kind), _) => cast(old_schema.as_deref(), value, kind)?,
             (None, None) => {
-                let old = require_map(value, PURPOSE)?;
-                let mut new = JavaMap::copy_of(old);
-                for (field, kind) in self.casts.iter() {
-                    new.put(Arc::clone(field), cast(None, old.get(field).unwrap_or(&Value::Null), *kind)?);
-                }
-                Value::map(new)
+                return edit_map(record, self.side, PURPOSE, |map, _| {
+                    for (field, kind) in self.casts.iter() {
+                        map.put(Arc::clone(field), cast(None, map.get(field).unwrap_or(&Value::Null), *kind)?);
+                    }
+                    Ok(())
+                });
             }
             (None, Some(schema)) => {
                 let change = |field: &Field, value: &Value| match self.casts.get(&field.name) {

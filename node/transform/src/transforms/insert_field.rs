@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::{Transform, require_map, require_struct};
+use super::{Transform, edit_map, require_struct};
 use crate::{
     cache::SchemaCache,
-    data::{Field, JavaMap, Schema, Type, Value, schema::Logical},
+    data::{Field, Schema, Type, Value, schema::Logical},
     exception::{Exception, data},
     record::{ChainRecord, Data, RecordPart},
     section::Section,
@@ -105,30 +105,29 @@ impl Transform for InsertField {
         if *value == Value::Null {
             return Ok(());
         }
-        let inserted = if schema.is_none() {
-            let mut map = JavaMap::copy_of(require_map(value, PURPOSE)?);
-            for insertion in &self.insertions {
-                if let Some(value) = insertion.value(record, false)? {
-                    map.put(Arc::clone(&insertion.name), value);
+        if schema.is_none() {
+            return edit_map(record, self.side, PURPOSE, |map, record| {
+                for insertion in &self.insertions {
+                    if let Some(value) = insertion.value(record, false)? {
+                        map.put(Arc::clone(&insertion.name), value);
+                    }
                 }
+                Ok(())
+            });
+        }
+        let old = require_struct(value, PURPOSE)?;
+        let fields = old.schema.fields()?;
+        let schema = self.schemas.get(&old.schema, || {
+            let added = self.insertions.iter().map(|new| Field::new(&new.name, Arc::new(new.schema())));
+            Ok(Arc::new(Schema::of_fields(fields.iter().cloned().chain(added).collect())?.named_as(&old.schema)))
+        })?;
+        let mut new = old.rebuild(&schema, self.uses_defaults, |_, value| Ok(value.clone()))?;
+        for (position, insertion) in (fields.len()..).zip(&self.insertions) {
+            if let Some(value) = insertion.value(record, true)? {
+                new.put_at(position, value)?;
             }
-            Data::schemaless(Value::map(map))
-        } else {
-            let old = require_struct(value, PURPOSE)?;
-            let fields = old.schema.fields()?;
-            let schema = self.schemas.get(&old.schema, || {
-                let added = self.insertions.iter().map(|new| Field::new(&new.name, Arc::new(new.schema())));
-                Ok(Arc::new(Schema::of_fields(fields.iter().cloned().chain(added).collect())?.named_as(&old.schema)))
-            })?;
-            let mut new = old.rebuild(&schema, self.uses_defaults, |_, value| Ok(value.clone()))?;
-            for (position, insertion) in (fields.len()..).zip(&self.insertions) {
-                if let Some(value) = insertion.value(record, true)? {
-                    new.put_at(position, value)?;
-                }
-            }
-            Data { schema: Some(schema), value: Value::structure(new) }
-        };
-        record.set(self.side, inserted);
+        }
+        record.set(self.side, Data { schema: Some(schema), value: Value::structure(new) });
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Transform, require_map, require_struct};
+use super::{Transform, edit_map, require_struct};
 use crate::{
     data::{Decimal, JavaMap, Value},
     exception::{Exception, data},
@@ -91,21 +91,19 @@ fn replaced(value: &Value, replacement: &str) -> Result<Value, Exception> {
 impl Transform for MaskField {
     fn apply(&self, record: &mut ChainRecord) -> Result<(), Exception> {
         let Data { schema, value } = record.get(self.side);
-        let masked = if schema.is_none() {
-            let old = require_map(value, PURPOSE)?;
-            let mut new = JavaMap::copy_of(old);
-            for field in &self.fields {
-                new.put(Arc::clone(field), self.masked(old.get(field).unwrap_or(&Value::Null))?);
-            }
-            Value::map(new)
-        } else {
-            let old = require_struct(value, PURPOSE)?;
-            Value::structure(old.rebuild(&old.schema, self.uses_defaults, |field, value| {
-                if self.fields.contains(&field.name) { self.masked(value) } else { Ok(value.clone()) }
-            })?)
-        };
-        let data = Data { schema: schema.clone(), value: masked };
-        record.set(self.side, data);
+        if schema.is_none() {
+            return edit_map(record, self.side, PURPOSE, |map, _| {
+                for field in &self.fields {
+                    map.put(Arc::clone(field), self.masked(map.get(field).unwrap_or(&Value::Null))?);
+                }
+                Ok(())
+            });
+        }
+        let old = require_struct(value, PURPOSE)?;
+        let masked = old.rebuild(&old.schema, self.uses_defaults, |field, value| {
+            if self.fields.contains(&field.name) { self.masked(value) } else { Ok(value.clone()) }
+        })?;
+        record.set(self.side, Data { schema: schema.clone(), value: Value::structure(masked) });
         Ok(())
     }
 }

@@ -16,14 +16,14 @@ mod set_schema_metadata;
 mod timestamp_converter;
 mod value_to_key;
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 pub(crate) use classes::{CLASSES, Class, PACKAGE};
 
 use crate::{
     data::{JavaMap, Struct, Value},
     exception::{Exception, data},
-    record::ChainRecord,
+    record::{ChainRecord, Data, RecordPart},
 };
 
 pub(crate) trait Transform: fmt::Debug + Send + Sync {
@@ -33,11 +33,30 @@ pub(crate) trait Transform: fmt::Debug + Send + Sync {
 fn require_map<'a>(value: &'a Value, purpose: &str) -> Result<&'a JavaMap<Value>, Exception> {
     match value {
         Value::Map(map) => Ok(map),
-        _ => Err(data(format!(
-            "Only Map objects supported in absence of schema for [{purpose}], found: {}",
-            value.class()
-        ))),
+        _ => Err(not_a_map(value, purpose)),
     }
+}
+
+/// Replaces a schemaless part with `new HashMap<>(map)` as changed by `edit`.
+fn edit_map(
+    record: &mut ChainRecord,
+    side: RecordPart,
+    purpose: &str,
+    edit: impl FnOnce(&mut JavaMap<Value>, &ChainRecord) -> Result<(), Exception>,
+) -> Result<(), Exception> {
+    let mut shared = match record.take(side) {
+        Value::Map(map) => map,
+        other => return Err(not_a_map(&other, purpose)),
+    };
+    let map = Arc::make_mut(&mut shared);
+    map.rehash_as_copy();
+    edit(map, record)?;
+    record.set(side, Data::schemaless(Value::Map(shared)));
+    Ok(())
+}
+
+fn not_a_map(value: &Value, purpose: &str) -> Exception {
+    data(format!("Only Map objects supported in absence of schema for [{purpose}], found: {}", value.class()))
 }
 
 fn require_struct<'a>(value: &'a Value, purpose: &str) -> Result<&'a Struct, Exception> {

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::{Transform, require_map, require_struct};
+use super::{Transform, edit_map, require_struct};
 use crate::{
     cache::SchemaCache,
-    data::{Field, JavaMap, Schema, Type, Value, schema::Logical},
+    data::{Field, Schema, Type, Value, schema::Logical},
     exception::{Exception, connect, data, null_pointer},
     record::{ChainRecord, Data, RecordPart},
     section::Section,
@@ -234,11 +234,11 @@ impl Transform for TimestampConverter {
                 Data::schemaless(self.convert(value, None, now_ms)?)
             }
             None => {
-                let old = require_map(value, PURPOSE)?;
-                let mut new = JavaMap::copy_of(old);
-                let moment = self.convert(old.get(&self.field).unwrap_or(&Value::Null), None, now_ms)?;
-                new.put(Arc::clone(&self.field), moment);
-                Data::schemaless(Value::map(new))
+                return edit_map(record, self.side, PURPOSE, |map, _| {
+                    let moment = self.convert(map.get(&self.field).unwrap_or(&Value::Null), None, now_ms)?;
+                    map.put(Arc::clone(&self.field), moment);
+                    Ok(())
+                });
             }
         };
         record.set(self.side, converted);
