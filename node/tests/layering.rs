@@ -403,6 +403,19 @@ fn pure_crates_do_not_depend_on_a_runtime() {
     assert!(!ctl.contains("twinfeed-node") && !ctl.contains("twinfeed-dedup"), "the CLI depends only on the protocol");
 }
 
+#[test]
+fn unsafe_code_is_limited_to_three_calls() {
+    let sources = workspace();
+    let blocks =
+        sources.iter().flat_map(|source| vec![source.path.as_str(); source.code().matches("unsafe {").count()]);
+    let mut found: Vec<&str> = blocks.collect();
+    found.sort_unstable();
+    assert_eq!(
+        found,
+        ["node/src/feed/moderation.rs", "node/src/kafka/producer/transaction.rs", "node/src/kafka/tokens.rs"]
+    );
+}
+
 /// A rule that never fires may be broken, so each must report its seeded violation and nothing else.
 #[test]
 fn each_rule_catches_its_seeded_violation() {

@@ -31,6 +31,7 @@ use super::{
     decoding::Decoder,
     dial::{Dialed, Socket},
     intake::Intake,
+    moderation::{Moderation, ReadPeriod},
     outgoing::OutgoingMessages,
     outlet::{BATCH_FRAMES_MAX, SessionOutput},
     protocol::FeedProtocol,
@@ -55,12 +56,6 @@ pub(super) const BATCH_BYTES_MAX: usize = 256 * 1024;
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Timeout for the server's close frame, if the messages before it matter.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// Frames that arrive closer together than this are read in periodic batches, and the kernel buffers them meanwhile.
-/// Each read wakes this task, the writer and the relay, which is too expensive per frame on a busy feed.
-const BUSY_FRAME_INTERVAL: Duration = Duration::from_millis(2);
-const BUSY_READ_DELAY: Duration = Duration::from_millis(1);
-/// Batch size at which the next read is not delayed: the wake-ups are already amortised.
-const UNDELAYED_BATCH_MIN: usize = 32;
 /// Interval at which the flood guard is reset: a quiet feed may send nothing but pings for months.
 const WATCH_PERIOD: Duration = Duration::from_secs(10);
 
@@ -84,6 +79,7 @@ pub(super) struct ConnectionSetup<'a> {
     pub(super) subscribes: bool,
     /// The receive times of committed messages, if answers wait for them.
     pub(super) commits: Option<broadcast::Receiver<Vec<u64>>>,
+    pub(super) read_period: ReadPeriod,
 }
 
 /// The frames of a connection that is about to replace another one.
@@ -111,6 +107,7 @@ pub(super) struct Connection<'a> {
     bearer: Option<Bearer>,
     conversation: FeedProtocol<'a>,
     inflow: ReadLimiter,
+    moderation: Moderation,
     spec: &'a FeedSpec,
     pub(super) subscription: u64,
     outlet: &'a SessionOutput,
@@ -123,7 +120,6 @@ pub(super) struct Connection<'a> {
     is_subscribed: bool,
     /// When a pong, a message or a keep-alive last proved the peer alive.
     alive_at: Instant,
-    message_at: Instant,
     /// Start of the current silence, not counting quiet hours.
     idle_since: Instant,
     /// Earliest time of the next read from the socket.
@@ -148,7 +144,7 @@ impl<'a> Connection<'a> {
     pub(super) fn new(dialed: Dialed, setup: ConnectionSetup<'a>) -> Self {
         let now = Instant::now();
         let Dialed { socket, outgoing, values, decoder, bearer, began } = dialed;
-        let ConnectionSetup { spec, client, outlet, skipped, subscribes, commits } = setup;
+        let ConnectionSetup { spec, client, outlet, skipped, subscribes, commits, read_period } = setup;
         let calls = values.calls().next().map(|_| Box::new(Calls::new(&values, client, subscribes, now)));
         let (mut conversation, mut intake) =
             (FeedProtocol::new(spec, subscribes, now), Intake::new(&spec.rules, skipped));
@@ -167,6 +163,7 @@ impl<'a> Connection<'a> {
             bearer,
             conversation,
             inflow: ReadLimiter::new(spec.received_per_second_max, now),
+            moderation: Moderation::new(read_period),
             spec,
             subscription: rand::random(),
             outlet,
@@ -175,7 +172,6 @@ impl<'a> Connection<'a> {
             is_open: false,
             is_subscribed: false,
             alive_at: now,
-            message_at: now,
             idle_since: now,
             read_at: now,
             polled: 0,
@@ -276,6 +272,10 @@ impl<'a> Connection<'a> {
                 Some(received_ns) = OptionFuture::from(commits.as_mut().map(broadcast::Receiver::recv)) => {
                     // After a lag some messages get no answer, and the server sends them again.
                     self.conversation.committed(&received_ns.unwrap_or_default());
+                    None
+                }
+                () = at(self.moderation.ends_at()) => {
+                    self.moderation.end(&**self.socket.get_ref().transport());
                     None
                 }
                 end = self.next_batch() => end,
@@ -459,10 +459,11 @@ impl<'a> Connection<'a> {
         // Take the time after the wait for space: no pong could be seen while the socket was not read.
         let now = Instant::now();
         self.conversation.extend_deadlines(now.duration_since(full_since));
-        if space < UNDELAYED_BATCH_MIN && now.duration_since(self.message_at) < BUSY_FRAME_INTERVAL {
-            self.read_at = now + BUSY_READ_DELAY;
+        // Until then, each subscription message may wait for the answer to the previous one.
+        if self.is_subscribed {
+            self.moderation.read(&**self.socket.get_ref().transport(), now);
         }
-        (self.alive_at, self.message_at, self.idle_since) = (now, now, now);
+        (self.alive_at, self.idle_since) = (now, now);
         true
     }
 

@@ -5,6 +5,7 @@ use std::{fmt, sync::Arc};
 use futures_util::future::BoxFuture;
 use tokio::sync::{broadcast, watch};
 
+use super::moderation::ReadPeriod;
 use crate::model::report::WriterReport;
 
 /// Reads the cursors of the stream's last committed records, oldest first; `None` if it has no record.
@@ -17,6 +18,7 @@ pub(crate) struct StreamContext {
     pub(crate) cursors: Option<CursorReader>,
     /// The receive times of messages as they are committed, in nanoseconds, if answers wait for that.
     pub(crate) commits: Option<broadcast::Sender<Vec<u64>>>,
+    pub(crate) read_period: ReadPeriod,
 }
 
 impl fmt::Debug for StreamContext {

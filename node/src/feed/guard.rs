@@ -51,6 +51,10 @@ impl<S> FloodGuard<S> {
         Self { stream, scan: FrameScanner::new(allows_deflate), bytes: 0, bytes_max }
     }
 
+    pub(super) fn transport(&self) -> &S {
+        self.stream.get_ref()
+    }
+
     /// Resets the counters at the end of a watch period.
     pub(super) fn reset(&mut self) {
         self.bytes = 0;

@@ -4,8 +4,8 @@
 //!
 //! `dial` opens a connection through `net`, subject to the rate limit in `hosts`, with a token from `token` and the
 //! `values` of its templates. `connection` subscribes as `protocol` directs, and reads through `guard`, `decoding` and
-//! `intake` until the end. `session` reconnects with `backoff`, from a `cursor`, or ahead of an announced disconnect
-//! (`renewal`). `backfill` fetches missed messages from an archive.
+//! `intake` until the end, as often as `moderation` allows. `session` reconnects with `backoff`, from a `cursor`, or ahead of
+//! an announced disconnect (`renewal`). `backfill` fetches missed messages from an archive.
 
 mod backfill;
 mod backoff;
@@ -24,6 +24,7 @@ mod headers;
 mod hosts;
 mod intake;
 mod lists;
+mod moderation;
 mod outgoing;
 mod outlet;
 mod protocol;
@@ -46,5 +47,6 @@ pub use backfill::backfill;
 pub(crate) use context::{CursorReader, StreamContext};
 pub use dial::{DialOptions, fetch};
 pub use hosts::DialLimiter;
+pub(crate) use moderation::{READ_PERIOD, ReadPeriod};
 pub use session::{Session, SessionHandle, Subscription, inbox};
 pub use token::Tokens;

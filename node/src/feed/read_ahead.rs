@@ -28,6 +28,10 @@ impl<S> ReadAhead<S> {
         Self { stream, ahead, has_more: false }
     }
 
+    pub(super) fn get_ref(&self) -> &S {
+        &self.stream
+    }
+
     /// Returns the inner stream, for writing only: a read would skip the buffered bytes.
     pub(super) fn get_mut(&mut self) -> &mut S {
         &mut self.stream

@@ -217,8 +217,16 @@ impl Session {
             let dialed = dial(target, options, |host, wait| outlet.report_dial_wait(host, wait)).await?;
             let subscribes = announced.is_none() || spec.rules.renewal.as_ref().is_some_and(|it| it.resubscribes);
             let commits = self.context.commits.as_ref().map(broadcast::Sender::subscribe);
-            let setup =
-                ConnectionSetup { spec, client: options.client_for(spec), outlet, skipped, subscribes, commits };
+            let read_period = self.context.read_period.clone();
+            let setup = ConnectionSetup {
+                spec,
+                client: options.client_for(spec),
+                outlet,
+                skipped,
+                subscribes,
+                commits,
+                read_period,
+            };
             Ok(Box::new(Connection::new(dialed, setup)))
         }
         .boxed()

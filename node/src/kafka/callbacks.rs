@@ -98,6 +98,15 @@ impl KafkaCallbacks {
             DeliveryTracker { starts, reports: DeliveryReports { batches, missing, ..DeliveryReports::default() } };
     }
 
+    /// Returns whether a write has begun.
+    pub(crate) fn has_written(&self) -> bool {
+        !lock(&self.board).starts.is_empty()
+    }
+
+    pub(crate) fn has_failures(&self) -> bool {
+        !lock(&self.board).reports.failed.is_empty()
+    }
+
     /// Blocks until every expected report has arrived or `deadline` has passed, and returns the reports so far.
     pub(crate) fn wait_until(&self, deadline: Instant) -> DeliveryReports {
         let mut board = lock(&self.board);

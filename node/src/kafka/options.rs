@@ -41,6 +41,9 @@ const PARTITION_FETCH_KBYTES: usize = 256;
 const RECEIVE_BYTES: usize = 100_000_000;
 /// Maximum number of records queued in one producer, and so in one write.
 pub(crate) const RECORDS_MAX: usize = 500_000;
+/// librdkafka busy-polls while records wait behind a request in flight: rd_kafka_toppar_producer_serve counts records in
+/// flight instead of requests. So it sends nothing until a whole write is queued and flushed, or this time has passed.
+pub(crate) const LINGER_MS: u64 = 10;
 /// Interval of a producer's statistics, if it has any. Each lists all its topics.
 const STATISTICS_INTERVAL_MS: u64 = 1_000;
 /// Maximum size of a fetch response for all partitions of a broker, unless a single record is larger.
@@ -173,8 +176,7 @@ impl Options {
             .set("statistics.interval.ms", if tuning.has_statistics { STATISTICS_INTERVAL_MS } else { 0 }.to_string())
             // Otherwise a broker with auto.create.topics.enable would replace a deleted topic, with its own defaults.
             .set("allow.auto.create.topics", "false")
-            // A batch is complete when it is handed over. Lingering would only lengthen the pause of a takeover.
-            .set("linger.ms", "0")
+            .set("linger.ms", LINGER_MS.to_string())
             // A deleted topic fails its records soon instead of holding them for 30 s.
             .set("topic.metadata.propagation.max.ms", "3000");
         config

@@ -1,6 +1,6 @@
 //! Opens a byte stream to a server: resolve, check the policy, connect, tunnel and TLS, each with its own timeout.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, os::fd::AsRawFd, time::Duration};
 
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -25,8 +25,8 @@ use crate::model::{
 const STEP_MS: u64 = 5_000;
 
 /// A plain or TLS byte stream.
-pub(crate) trait Bytestream: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Bytestream for T {}
+pub(crate) trait Bytestream: AsyncRead + AsyncWrite + AsRawFd + Unpin + Send {}
+impl<T: AsyncRead + AsyncWrite + AsRawFd + Unpin + Send> Bytestream for T {}
 
 /// How servers are reached, and which may be.
 #[derive(Clone, Copy)]

@@ -36,6 +36,7 @@ use super::{
     handle::WriterCommand,
     members::StreamTable,
     options::{StreamSetup, WriterOptions},
+    pace::Pace,
     pending::{Alarm, Pending, poll},
     producer_init,
     relay_end::{RelayEnd, RelayEvent, receive, send_pending},
@@ -45,7 +46,7 @@ use super::{
     warm_up::WarmUp,
 };
 use crate::{
-    clock::wall_ns,
+    clock::{next_multiple, wall_ns},
     faults::{self, Point},
     feed,
     kafka::{self, FencedProducer},
@@ -84,7 +85,8 @@ pub(super) struct WriterActor {
     relay: Option<RelayEnd>,
     /// An owner's relay session with its second standby.
     second_standby: Option<RelayEnd>,
-    /// When a standby next sends its pending frames to the owner, if it has any.
+    pace: Pace,
+    /// When a standby next sends its pending frames, or an owner its acks, if it has any.
     relay_send_at: Option<Instant>,
     /// A standby's session that arrived before this owner's producer was ready. Held, so that the standby need not redial.
     early_offer: Option<SessionOffer>,
@@ -126,6 +128,7 @@ impl WriterActor {
             cancel,
             relay: None,
             second_standby: None,
+            pace: Pace::of(role, 0, false),
             relay_send_at: None,
             early_offer: None,
             warm: WarmUp::default(),
@@ -147,8 +150,8 @@ impl WriterActor {
         streams.into_iter().for_each(|stream| self.join(stream));
         // The role comes last, so that one producer initialisation covers all initial streams.
         self.handle_command(WriterCommand::Assume(self.members.role));
-        let mut look = tokio::time::interval(TICK_INTERVAL);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut look = tokio::time::interval_at(next_multiple(TICK_INTERVAL, Instant::now()).into(), TICK_INTERVAL);
+        look.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let cancel = self.cancel.clone();
         let mut cancelled = pin!(cancel.cancelled());
         let (mut cut, mut speech) = (Alarm::new(), Alarm::new());
@@ -220,6 +223,8 @@ impl WriterActor {
         match command {
             WriterCommand::Assume(role) => {
                 self.members.role = role;
+                self.relay_send_at = None;
+                self.adjust_pace();
                 self.step(Input::Assume(role));
                 self.stage_changed();
             }
@@ -466,6 +471,7 @@ impl WriterActor {
         });
         let written: Vec<StreamId> = result.iter().flat_map(|batch| &batch.next_offsets).map(|(id, _)| *id).collect();
         self.step(Input::Written(result));
+        self.relay_by(self.pace.acks_at(Instant::now()));
         written.into_iter().for_each(|id| self.members.announce_commits(id, &mut self.writer));
     }
 
@@ -494,7 +500,20 @@ impl WriterActor {
         }
     }
 
+    fn adjust_pace(&mut self) {
+        self.pace = self.members.pace();
+        self.lines.set_read_period(self.pace.read_period);
+    }
+
+    /// Holds the relay's messages back until `at`, unless they are due earlier.
+    fn relay_by(&mut self, at: Instant) {
+        self.relay_send_at = Some(self.relay_send_at.map_or(at, |due| due.min(at)));
+    }
+
     fn tick(&mut self) {
+        self.adjust_pace();
+        // An owner's request for a frame must not wait for as long as its acks may.
+        self.relay_send_at.take_if(|_| matches!(self.relay, Some(RelayEnd::Standby(_))));
         for stream in self.members.overdue(Instant::now()) {
             self.step(Input::Leave { stream, at_once: true });
         }

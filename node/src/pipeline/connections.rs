@@ -58,6 +58,7 @@ pub(super) struct FeedConnections {
     opened: u64,
     /// Streams whose feeds are not being read.
     blocked: BTreeSet<StreamId>,
+    read_period: Duration,
     spawner: Spawner,
 }
 
@@ -69,6 +70,7 @@ struct FeedConnection {
     status: watch::Receiver<SubscriptionReport>,
     inbox: queue::Gauge,
     is_blocked: watch::Sender<bool>,
+    read_period: feed::ReadPeriod,
 }
 
 impl FeedConnection {
@@ -83,7 +85,14 @@ impl FeedConnection {
 
 impl FeedConnections {
     pub(super) fn new(spawner: Spawner) -> Self {
-        Self { lines: BTreeMap::new(), events: SelectAll::new(), opened: 0, blocked: BTreeSet::new(), spawner }
+        Self {
+            lines: BTreeMap::new(),
+            events: SelectAll::new(),
+            opened: 0,
+            blocked: BTreeSet::new(),
+            read_period: feed::READ_PERIOD,
+            spawner,
+        }
     }
 
     /// Opens a connection, replacing any earlier one with the same `id`.
@@ -94,6 +103,8 @@ impl FeedConnections {
     ) {
         self.opened += 1;
         let number = self.opened;
+        let read_period = context.read_period.clone();
+        read_period.set(self.read_period);
         let (feed_in, inbox) = feed::inbox(&subscription.spec);
         let gauge = inbox.gauge();
         let (session, handle) = feed::Session::new(subscription, feed_in);
@@ -111,7 +122,8 @@ impl FeedConnections {
         self.events.push(Inbox { stream: id.0, events: events.boxed() });
         let status = handle.status();
         // Dropping a replaced handle ends its session.
-        self.lines.insert(id, FeedConnection { number, handle, session, status, inbox: gauge, is_blocked });
+        self.lines
+            .insert(id, FeedConnection { number, handle, session, status, inbox: gauge, is_blocked, read_period });
     }
 
     /// Moves a stream's connections, which stay open, to a new set.
@@ -124,7 +136,14 @@ impl FeedConnections {
             events: stream::select_all(moved),
             opened: self.opened,
             blocked: self.blocked.take(&stream).into_iter().collect(),
+            read_period: self.read_period,
             spawner: self.spawner.clone(),
+        }
+    }
+
+    pub(super) fn set_read_period(&mut self, period: Duration) {
+        if std::mem::replace(&mut self.read_period, period) != period {
+            self.lines.values().for_each(|line| line.read_period.set(period));
         }
     }
 

@@ -14,6 +14,7 @@ use super::{
     connections::ConnectionSlot,
     cursors::{self, StreamTopics},
     options::StreamSetup,
+    pace::Pace,
     tails::LookupRequest,
     topic_change,
 };
@@ -28,11 +29,6 @@ use crate::{
 /// stream above [`STREAMS_CHECKED_EVERY_TICK_MAX`] streams: a check costs as much as about ten messages, and each stream has few.
 const IDLE_CHECK_TICKS: u32 = 4;
 const STREAMS_CHECKED_EVERY_TICK_MAX: usize = 8;
-/// Minimum and maximum time for which a standby batches frames before it sends them. The delay is harmless: the owner
-/// reads the same feeds and only needs frames that its own subscription lacks, and the standby keeps them until they
-/// are written. Each send costs one message per stream, so the delay grows with the number of streams.
-const RELAY_LINGER_MS: (u64, u64) = (10, 100);
-const RELAY_LINGER_MS_PER_STREAM: u64 = 2;
 /// The number of commits that a connection may fall behind before their messages get no answer.
 const UNANSWERED_COMMITS_MAX: usize = 1_024;
 
@@ -193,6 +189,7 @@ impl StreamTable {
             report: shared.report.as_ref().filter(|_| is_primary).map(watch::Sender::subscribe),
             cursors,
             commits: shared.commits.clone(),
+            read_period: feed::ReadPeriod::default(),
         };
         let subscription = if is_primary { options.feed.clone() } else { options.feed.other_subscription() };
         Some((&options.settings.connector, subscription, context))
@@ -299,10 +296,12 @@ impl StreamTable {
 
     // --- relay batching and reports --------------------------------------------------------------------------------
 
-    pub(super) fn relay_linger(&self) -> Duration {
-        Duration::from_millis(
-            (RELAY_LINGER_MS_PER_STREAM * self.streams.len() as u64).clamp(RELAY_LINGER_MS.0, RELAY_LINGER_MS.1),
-        )
+    pub(super) fn pace(&self) -> Pace {
+        let is_interactive = self.streams.values().any(|member| {
+            let messages = &member.options.feed.spec.rules.messages;
+            messages.is_distributed || messages.keeps_answered
+        });
+        Pace::of(self.role, self.streams.len(), is_interactive)
     }
 
     pub(super) fn touched(&mut self, id: StreamId) {

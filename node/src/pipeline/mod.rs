@@ -15,6 +15,7 @@ mod failure;
 mod handle;
 mod members;
 mod options;
+mod pace;
 mod pending;
 mod producer_init;
 mod receive_pause;

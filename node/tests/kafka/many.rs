@@ -154,6 +154,18 @@ async fn streams_that_share_a_partition_are_separated_in_one_pass() {
     }
 }
 
+#[tokio::test]
+async fn a_write_of_several_requests_per_partition_keeps_each_streams_order_and_end() {
+    let (targets, counts) = (new_topics("requests", 3, 1).await, [8_000, 1, 4_000]);
+    let write = targets.iter().zip(counts).map(|(target, count)| batch(target, 1, 1, count)).collect();
+    let committed = Writer::open(&targets).await.write(write).await;
+    for (target, count) in targets.iter().zip(counts) {
+        assert_eq!(sequences(&read_committed(&target.topic)), (1..=count).collect::<Vec<_>>());
+        let end = (target.stream, vec![(0, count as i64)]);
+        assert!(committed.next_offsets.contains(&end), "{end:?} is not in {:?}", committed.next_offsets);
+    }
+}
+
 /// Kafka refuses a whole transaction if one of its partitions is gone.
 #[tokio::test]
 async fn a_topic_that_is_deleted_holds_its_neighbours_up_for_a_moment_only() {

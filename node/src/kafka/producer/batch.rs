@@ -3,9 +3,16 @@
 use std::sync::Arc;
 
 use crate::{
-    kafka::{error::Error, partition::KafkaPartition, record::OutRecord},
+    kafka::{
+        error::Error,
+        partition::KafkaPartition,
+        record::{HEADER_KEY, OutRecord, STAMP_BYTES},
+    },
     records::{Conversion, Refusal, Target},
 };
+
+/// The size of a record in a request, besides its content: at most 32 bytes of fields, and Twinfeed's header.
+const FRAMING_BYTES: usize = 32 + HEADER_KEY.len() + STAMP_BYTES;
 
 /// The records of one stream in a write, and their destination.
 #[derive(Debug, Clone)]
@@ -38,6 +45,15 @@ pub(super) fn record_at(batches: &[Batch], mut position: usize) -> Option<(usize
     None
 }
 
+/// Returns how many records of these sizes fit into a request, from the first. A larger record is sent alone.
+pub(super) fn fitting(sizes: impl Iterator<Item = usize>, request_bytes: usize) -> usize {
+    let totals = sizes.scan(0, |total, size| {
+        *total += size + FRAMING_BYTES;
+        Some(*total)
+    });
+    totals.enumerate().take_while(|(position, total)| *position == 0 || *total <= request_bytes).count()
+}
+
 pub(super) fn has_key(record: &OutRecord) -> bool {
     record.converted.as_ref().is_some_and(|converted| converted.key.is_some())
 }
@@ -48,5 +64,16 @@ pub(super) fn refused_record(record: &OutRecord, topic: &str, why: String) -> Er
         what: format!("Kafka refuses record {sequence} of epoch {} ({bytes} bytes) for topic {topic}", record.epoch),
         why,
         record: Some((record.stream, sequence)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_takes_what_fits_and_at_least_one_record() {
+        let of = |sizes: &[usize]| fitting(sizes.iter().map(|size| size - FRAMING_BYTES), 1_000);
+        assert_eq!([of(&[]), of(&[500, 500, 200]), of(&[500, 501, 200]), of(&[5_000, 200])], [0, 2, 1, 1]);
     }
 }

@@ -51,6 +51,8 @@ use crate::{
 /// Bounds how long a finished client lingers. rdkafka waits in whole milliseconds and spins for the remainder; the
 /// extra 100 µs make the last wait end after the deadline, so that an idle client uses no CPU.
 const POLL_SLICE: Duration = Duration::from_micros(250_100);
+/// The slice once records are delivered, when each one spins for half a millisecond. No retry of `init` is pending then.
+const BUSY_POLL_SLICE: Duration = Duration::from_micros(1_000_100);
 const ABANDON_MS_MAX: u64 = 400;
 /// Reports and commits normally take a few milliseconds. Leaders are checked only once a wait exceeds both this and
 /// `LEADER_CHECK_FACTOR` times the previous duration, then periodically. A check per transaction would overload a busy broker.
@@ -232,7 +234,7 @@ impl ProducerClient {
         let (producer, stop) = (Arc::clone(&self.producer), Arc::clone(&self.stop));
         self.polled = spawn("kafka-poll", move || {
             while !stop.load(Ordering::Relaxed) {
-                producer.poll(POLL_SLICE);
+                producer.poll(if producer.context().has_written() { BUSY_POLL_SLICE } else { POLL_SLICE });
             }
         });
     }
@@ -317,17 +319,10 @@ impl ProducerClient {
         self.producer.begin_transaction().map_err(|e| error::before_commit(&e))?;
         let deadline = began + Duration::from_millis(REPORTS_MS_MAX);
         self.producer.context().expect(batches.iter().map(|batch| batch.records.len()));
-        // Build all records before sending the first. librdkafka sends what it has after a millisecond, and spins while the
-        // rest waits behind that request (rd_kafka_toppar_producer_serve counts records in flight instead of requests).
-        let records = batches.iter().flat_map(|batch| batch.records.iter().map(|record| (&batch.target, record)));
-        let made: Vec<_> =
-            records.enumerate().map(|(at, (target, record))| self.transaction().record(at, target, record)).collect();
-        for record in made {
-            if let Err((error, record)) = self.producer.send(record) {
-                return Err(self.diagnosis().enqueue_failed(batches, record.delivery_opaque, &error));
-            }
-        }
         let sent = Instant::now();
+        if let Err((error, position)) = self.transaction().send(batches, LEADER_CHECK_MIN) {
+            return Err(self.diagnosis().enqueue_failed(batches, position, &error));
+        }
         let reports = self.reports(batches, deadline)?;
         self.usual.reports = sent.elapsed();
         self.options.topics.history(&self.transactional_id, |it| it.delivered(self.usual.reports, Instant::now()));
@@ -451,6 +446,7 @@ impl ProducerClient {
                 BaseRecord::with_opaque_to(topic, position).partition(*number).key("twinfeed").payload(&[]);
             self.producer.send(out).map_err(|(e, _)| error::before_commit(&e))?;
         }
+        self.transaction().flush();
         self.producer.context().wait_until(Instant::now() + Duration::from_millis(QUERY_MS_MAX));
         self.transaction().abort(Duration::from_millis(self.options.commit_ms_max))?;
         self.find_open(open);

@@ -223,6 +223,7 @@ impl Diagnosis<'_> {
         self.transaction.producer.begin_transaction().ok()?;
         self.transaction.producer.context().expect([1]);
         self.transaction.producer.send(self.transaction.record(0, &batch.target, record)).ok()?;
+        self.transaction.flush();
         let reports =
             self.transaction.producer.context().wait_until(Instant::now() + Duration::from_millis(QUERY_MS_MAX));
         reports.failed.first().map(|failed| failed.code)

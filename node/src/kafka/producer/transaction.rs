@@ -1,18 +1,25 @@
 //! The steps of a transaction that both a write and the diagnosis of its failure take.
 
-use std::time::{Duration, Instant};
-
-use rdkafka::{
-    message::{Header, OwnedHeaders},
-    producer::{BaseProducer, BaseRecord, Producer as _},
+use std::{
+    ffi::c_int,
+    time::{Duration, Instant},
 };
 
+use rdkafka::{
+    bindings::rd_kafka_flush,
+    error::KafkaError,
+    message::{Header, OwnedHeaders},
+    producer::{BaseProducer, BaseRecord, Producer as _},
+    types::RDKafkaRespErr,
+};
+
+use super::batch::{Batch, fitting};
 use crate::{
     kafka::{
         callbacks::KafkaCallbacks,
         error::{self, Error},
         metadata::Tuning,
-        options::MESSAGE_TIMEOUT_MS,
+        options::{LINGER_MS, MESSAGE_TIMEOUT_MS},
         record::{HEADER_KEY, OutRecord, Stamp},
     },
     records::Target,
@@ -41,6 +48,51 @@ impl Transaction<'_> {
             return Err(Error::Aborted { why: "an abort was so slow that it may have been sent twice".to_owned() });
         }
         Ok(())
+    }
+
+    /// Sends the records of a write. On failure, returns the position of the record that librdkafka refused.
+    ///
+    /// They are handed over one request per batch at a time, so that none waits behind a request in flight (`LINGER_MS`).
+    /// If a request is not answered `within` this time, all the rest follows, and the caller finds out why.
+    pub(super) fn send(&self, batches: &[Batch], within: Duration) -> Result<(), (KafkaError, usize)> {
+        let mut unsent = Vec::with_capacity(batches.len());
+        batches.iter().fold(0, |position, batch| {
+            unsent.push((position, &*batch.target, batch.records.as_slice()));
+            position + batch.records.len()
+        });
+        let mut request_bytes = self.tuning.batch_bytes;
+        loop {
+            for (position, target, records) in &mut unsent {
+                let now;
+                (now, *records) = records.split_at(fitting(records.iter().map(OutRecord::bytes), request_bytes));
+                for record in now {
+                    self.producer.send(self.record(*position, target, record)).map_err(|(e, _)| (e, *position))?;
+                    *position += 1;
+                }
+            }
+            unsent.retain(|(_, _, records)| !records.is_empty());
+            if unsent.is_empty() {
+                self.flush();
+                return Ok(());
+            }
+            if !self.flush_within(within) || self.producer.context().has_failures() {
+                request_bytes = usize::MAX;
+            }
+        }
+    }
+
+    /// Sends the queued records now. It waits for their reports, but no longer than they would have lingered.
+    pub(super) fn flush(&self) {
+        self.flush_within(Duration::from_millis(LINGER_MS));
+    }
+
+    /// Returns whether every record was reported in time.
+    #[allow(unsafe_code, reason = "rdkafka's `flush` ends before librdkafka notices it, and then polls for 100 ms")]
+    fn flush_within(&self, within: Duration) -> bool {
+        let ms = c_int::try_from(within.as_millis()).unwrap_or(c_int::MAX);
+        // SAFETY: the borrow keeps the handle alive, and the function may be called from any thread.
+        let code = unsafe { rd_kafka_flush(self.producer.client().native_ptr(), ms) };
+        code == RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR
     }
 
     /// Builds the record at this position of the write.

@@ -63,17 +63,20 @@ impl WriterActor {
                 self.step(Input::Fed { stream, event });
                 if retains {
                     faults::point(Point::StandbyBeforeSend);
-                    self.relay_send_at.get_or_insert_with(|| Instant::now() + self.members.relay_linger());
+                    self.relay_by(self.pace.frames_at(Instant::now()));
                 }
             }
             Traffic::Relayed(RelayEvent::FromStandby(StreamMessage { stream, message })) => {
                 if brings_frames(&message) {
                     self.members.touched(stream);
                 }
+                // The standby may be waiting for an answer, and the acks go with it.
+                self.relay_send_at = None;
                 self.step(Input::FromStandby { stream, message });
             }
             Traffic::Relayed(RelayEvent::FromOwner(StreamMessage { stream, message })) => {
                 if releases(&message) {
+                    self.relay_by(self.pace.acks_at(Instant::now()));
                     faults::point(Point::StandbyBeforeRelease);
                 }
                 if matches!(message, OwnerMessage::Want { .. }) {

@@ -1,7 +1,7 @@
 //! The adaptive interval between a writer's transactions, used when none of its streams configures one. Pure.
 //!
-//! On unloaded brokers the shortest interval is best. On busy brokers, mostly busy with other writers' transactions,
-//! each extra transaction slows down all of them. So a writer whose transactions take much longer than the unloaded
+//! On unloaded brokers the shortest interval that is worth its cost is best. On busy brokers, mostly busy with other
+//! writers' transactions, each extra transaction slows down all of them. So a writer whose transactions take much longer than the unloaded
 //! baseline makes fewer and larger ones until they are fast again. One stream then gets the lowest latency that Kafka
 //! allows, and a thousand stay within its capacity.
 
@@ -10,6 +10,9 @@ const SHORTEST_US: u64 = 2_000;
 /// Many slow streams together always have something to write, and would saturate Kafka with tiny transactions.
 const SHORTEST_US_PER_STREAM: u64 = 750;
 const SHORTEST_US_MAX: u64 = 50_000;
+/// A fast stream competes with its transactions for the processor: each costs as much as five hundred records.
+const SHORTEST_US_PER_RECORD_AND_SECOND: f64 = 0.15;
+const SHORTEST_US_FOR_RECORDS_MAX: u64 = 12_000;
 const LONGEST_US: u64 = 1_000_000;
 /// Multiple of the baseline above which Kafka counts as congested. On a shared machine a transaction takes twice the
 /// best time, and sometimes three times, without congestion.
@@ -33,8 +36,19 @@ const RECORDS_PER_UNIT: f64 = 500.0;
 pub(crate) struct TransactionLoad {
     /// Number of the writer's streams that have messages every second, whether or not in this transaction.
     pub(crate) streams: usize,
+    /// The total rate of those streams.
+    pub(crate) records_per_second: f64,
     pub(crate) partitions: usize,
     pub(crate) records: usize,
+}
+
+impl TransactionLoad {
+    /// Returns the interval below which the gain in latency is not worth the transactions.
+    fn shortest_us(&self) -> u64 {
+        let for_streams = SHORTEST_US_PER_STREAM * self.streams as u64;
+        let for_records = (SHORTEST_US_PER_RECORD_AND_SECOND * self.records_per_second) as u64;
+        for_streams.max(for_records.min(SHORTEST_US_FOR_RECORDS_MAX)).clamp(SHORTEST_US, SHORTEST_US_MAX)
+    }
 }
 
 /// The interval of one writer, and its estimates of Kafka's commit time.
@@ -74,8 +88,7 @@ impl CommitInterval {
         learn(&mut self.took, took_us as f64);
         let is_crowded = self.usual > CONGESTION_FACTOR * self.best[0].min(self.best[1]);
         let next = self.us as f64 * if is_crowded { GROWTH } else { SHRINKAGE };
-        let shortest_us = (SHORTEST_US_PER_STREAM * load.streams as u64).clamp(SHORTEST_US, SHORTEST_US_MAX);
-        self.us = (next.min(PAUSE_MAX * self.took) as u64).clamp(shortest_us, LONGEST_US);
+        self.us = (next.min(PAUSE_MAX * self.took) as u64).clamp(load.shortest_us(), LONGEST_US);
     }
 }
 
@@ -83,7 +96,8 @@ impl CommitInterval {
 mod tests {
     use super::*;
 
-    const ONE: TransactionLoad = TransactionLoad { streams: 1, partitions: 1, records: 10 };
+    const ONE: TransactionLoad =
+        TransactionLoad { streams: 1, records_per_second: 5_000.0, partitions: 1, records: 10 };
 
     /// Returns the interval after `times` transactions of `took_us` each.
     fn after(
@@ -101,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn without_congestion_the_interval_is_the_shortest_at_any_load() {
+    fn without_congestion_the_interval_is_the_shortest_at_any_size() {
         let (mut interval, mut now_us) = (CommitInterval::default(), 0);
         assert_eq!(after(&mut interval, ONE, 5_000, 100, &mut now_us), SHORTEST_US);
         let many = TransactionLoad { partitions: 40, records: 400, ..ONE };
@@ -115,10 +129,12 @@ mod tests {
     }
 
     #[test]
-    fn the_interval_grows_with_the_number_of_streams_up_to_a_limit() {
-        let at_ease =
-            |streams| after(&mut CommitInterval::default(), TransactionLoad { streams, ..ONE }, 5_000, 10, &mut 0);
-        assert_eq!([2, 40, 4_000].map(at_ease), [SHORTEST_US, 30_000, SHORTEST_US_MAX]);
+    fn the_interval_grows_with_streams_and_rate_up_to_a_limit() {
+        let unloaded = |load| after(&mut CommitInterval::default(), load, 5_000, 10, &mut 0);
+        let streams = |streams| unloaded(TransactionLoad { streams, ..ONE });
+        assert_eq!([2, 40, 4_000].map(streams), [SHORTEST_US, 30_000, SHORTEST_US_MAX]);
+        let rate = |records_per_second| unloaded(TransactionLoad { records_per_second, ..ONE });
+        assert_eq!([1e4, 4e4, 1e6].map(rate), [SHORTEST_US, 6_000, SHORTEST_US_FOR_RECORDS_MAX]);
     }
 
     #[test]

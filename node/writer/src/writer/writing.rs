@@ -129,8 +129,10 @@ impl Writer {
             offsets.iter().map(move |(partition, _)| (topic, partition))
         });
         let partitions = written_to.collect::<BTreeSet<_>>().len();
-        let streams = self.streams.values().filter(|stream| stream.account.report().records_per_second >= 1.0).count();
-        TransactionLoad { streams, partitions, records: self.sent.records }
+        let rates = self.streams.values().map(|stream| stream.account.report().records_per_second);
+        let active = rates.filter(|rate| *rate >= 1.0);
+        let (streams, records_per_second) = (active.clone().count(), active.sum());
+        TransactionLoad { streams, records_per_second, partitions, records: self.sent.records }
     }
 
     /// Handles a failed write. If the transaction was aborted, the streams not at fault retry with the same producer.
