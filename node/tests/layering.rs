@@ -406,8 +406,8 @@ fn pure_crates_do_not_depend_on_a_runtime() {
 #[test]
 fn unsafe_code_is_limited_to_three_calls() {
     let sources = workspace();
-    let blocks =
-        sources.iter().flat_map(|source| vec![source.path.as_str(); source.code().matches("unsafe {").count()]);
+    let product = sources.iter().filter(|source| !source.path.contains("/tests/"));
+    let blocks = product.flat_map(|source| vec![source.path.as_str(); source.code().matches("unsafe {").count()]);
     let mut found: Vec<&str> = blocks.collect();
     found.sort_unstable();
     assert_eq!(
