@@ -65,8 +65,8 @@ fn calls_batches_and_takeovers_are_traced_without_secrets() {
 
     let batch = collector.span("send", |span| attribute(span, "messaging.destination.name") == "traced");
     assert!(attribute(&batch, "messaging.batch.message_count").parse::<u64>().unwrap() > 0);
-    let commits = || cluster.total("twinfeed_commit_duration_seconds_count").unwrap();
-    wait_for("many batches", TIMEOUT, || (commits() > 100.0).then_some(())).unwrap();
+    let commits = || cluster.total("twinfeed_commit_duration_seconds_count").ok();
+    wait_for("many batches", TIMEOUT, || commits().filter(|commits| *commits > 100.0)).unwrap();
 
     cluster.kill(&before.owner).unwrap();
     let takeover = collector.span("takeover", |span| {
