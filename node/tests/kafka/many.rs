@@ -254,7 +254,9 @@ async fn streams_with_records_that_kafka_refuses_are_named_and_nothing_is_lost()
     alter(&targets[4], "cleanup.policy", "compact").await;
     let mut writer = Writer::open(&targets).await;
     let (errors, _) = writer.write_others(batches(&targets, 1, 1, 2)).await;
-    let at_fault: Vec<u64> = errors.iter().flat_map(WriteError::streams_at_fault).collect();
+    let mut at_fault: Vec<u64> = errors.iter().flat_map(WriteError::streams_at_fault).collect();
+    // A stream is named once for each record if the topic's policy was already known.
+    at_fault.dedup();
     assert_eq!((errors.len(), at_fault), (1, vec![targets[1].stream, targets[4].stream]), "{errors:?}");
     let good: Vec<Target> = [0, 2, 3, 5].map(|at: usize| targets[at].clone()).into();
     let mut ahead = batches(&good, 1, 3, 2);

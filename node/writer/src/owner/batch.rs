@@ -105,15 +105,18 @@ impl StreamOwner {
         records
     }
 
-    /// Returns whether the tail shows the records that were sent when the producer was lost. A transaction is atomic,
-    /// so any one of its records decides; no particular one is required, as transforms may have filtered some.
-    pub(crate) fn batch_is_in_tail(&self, tail: &[TailRecord]) -> bool {
+    /// Notes as committed what the tail shows of the records that were sent when the producer was lost, and returns them.
+    /// That may be only the first of them: a late copy of an earlier commit ends a transaction between two requests.
+    /// Earlier records need not be in the tail, as transforms may have filtered them; later ones are converted again.
+    pub(crate) fn committed_in_tail(&mut self, tail: &[TailRecord]) -> Option<Arc<Vec<OutRecord>>> {
         let (Some(first), Some(last)) = (self.sent().first(), self.sent().last()) else {
             // If Kafka rejected all records of the batch, nothing is left to write.
-            return self.in_flight.is_empty();
+            return self.in_flight.is_empty().then(|| self.committed([]));
         };
-        let sequences = first.sequence..=last.sequence;
-        tail.iter().any(|record| record.id.epoch == first.epoch && sequences.contains(&record.id.sequence))
+        let (epoch, sent) = (first.epoch, first.sequence..=last.sequence);
+        let found = tail.iter().filter(|record| record.id.epoch == epoch && sent.contains(&record.id.sequence));
+        self.sent_through = found.map(|record| record.id.sequence).max()?;
+        Some(self.committed([]))
     }
 
     /// Removes these records from the batch in flight.

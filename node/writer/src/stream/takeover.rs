@@ -62,11 +62,10 @@ impl WriterStream {
             StreamPhase::Owner(mut owner) => {
                 let StreamTopicState { tail, offsets, payload_bytes_max, .. } = found;
                 owner.payload_bytes_max = payload_bytes_max;
-                // Recovery within the same epoch: the tail shows whether the batch in flight was committed. If not, it
+                // Recovery within the same epoch: the tail shows how much of the batch in flight was committed. The rest
                 // stays in flight and is written again.
                 owner.set_end_offsets(offsets);
-                if owner.batch_is_in_tail(&tail) {
-                    let committed = owner.committed([]);
+                if let Some(committed) = owner.committed_in_tail(&tail) {
                     self.account.committed(&committed, None, now);
                 }
                 // No event if the producer was lost through another stream or a slow commit: this stream had no problem.

@@ -72,6 +72,16 @@ fn the_tail_decides_only_about_the_part_that_was_sent() {
     assert_eq!(drain(&mut fixture).concat(), Vec::from_iter(part.len() as u64 + 1..=RECORDS));
 }
 
+/// A late copy of the previous commit can end a transaction after its first request.
+#[test]
+fn the_rest_of_a_transaction_that_was_committed_early_is_written_again() {
+    let mut fixture = backlog();
+    let sent = fixture.flush();
+    fail(&mut fixture, Remedy::Reopen, &sent[..1_552]);
+    assert_eq!(drain(&mut fixture).concat(), Vec::from_iter(1_553..=RECORDS));
+    assert_eq!(fixture.report(STREAM).records_committed, RECORDS);
+}
+
 #[test]
 fn a_new_leader_or_a_fence_leaves_the_size_as_it_is() {
     let mut fixture = backlog();
