@@ -459,7 +459,7 @@ impl<'a> Connection<'a> {
         // Take the time after the wait for space: no pong could be seen while the socket was not read.
         let now = Instant::now();
         self.conversation.extend_deadlines(now.duration_since(full_since));
-        // Until then, each subscription message may wait for the answer to the previous one.
+        // Not while subscribing: each subscription message may wait for the answer to the previous one.
         if self.is_subscribed {
             self.moderation.read(&**self.socket.get_ref().transport(), now);
         }

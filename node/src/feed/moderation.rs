@@ -1,5 +1,5 @@
 //! Read moderation: a connection with steady traffic is read periodically, and the kernel buffers its frames meanwhile.
-//! Waking a thread costs as much as handling a hundred messages, so a wake-up for each packet would be most of a node's work.
+//! Waking a thread costs as much as handling fifty messages, so a wake-up for each packet would be most of a node's work.
 //!
 //! Between two reads the socket's low-water mark is raised. The kernel then reports it readable only once that much has
 //! arrived, the receive window is nearly full, or the connection has ended, so the server is never slowed down. Lowering

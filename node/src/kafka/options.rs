@@ -42,7 +42,7 @@ const RECEIVE_BYTES: usize = 100_000_000;
 /// Maximum number of records queued in one producer, and so in one write.
 pub(crate) const RECORDS_MAX: usize = 500_000;
 /// librdkafka busy-polls while records wait behind a request in flight: rd_kafka_toppar_producer_serve counts records in
-/// flight instead of requests. So it sends nothing until a whole write is queued and flushed, or this time has passed.
+/// flight instead of requests. So it sends nothing until a request's records are queued and flushed, or this time has passed.
 pub(crate) const LINGER_MS: u64 = 10;
 /// Interval of a producer's statistics, if it has any. Each lists all its topics.
 const STATISTICS_INTERVAL_MS: u64 = 1_000;

@@ -51,7 +51,7 @@ use crate::{
 /// Bounds how long a finished client lingers. rdkafka waits in whole milliseconds and spins for the remainder; the
 /// extra 100 µs make the last wait end after the deadline, so that an idle client uses no CPU.
 const POLL_SLICE: Duration = Duration::from_micros(250_100);
-/// The slice once records are delivered, when each one spins for half a millisecond. No retry of `init` is pending then.
+/// Used after the first write: with events, each slice ends in a spin of half a millisecond. No `init` retry is pending then.
 const BUSY_POLL_SLICE: Duration = Duration::from_micros(1_000_100);
 const ABANDON_MS_MAX: u64 = 400;
 /// Reports and commits normally take a few milliseconds. Leaders are checked only once a wait exceeds both this and
