@@ -27,7 +27,7 @@ pub(crate) mod api {
 
     #[deprecated(note = "the node's metrics and the admin API report the states")]
     pub fn states(raft: &RaftHandle, view: ClusterView) -> Vec<(String, StateLabel)> {
-        let snapshot = crate::admin::snapshot(raft, view, &Default::default(), &Default::default());
+        let snapshot = crate::admin::snapshot(raft, view, Default::default);
         Condition::all(&snapshot).map(|condition| (condition.connector.name.clone(), condition.state)).collect()
     }
 }

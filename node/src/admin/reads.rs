@@ -8,10 +8,7 @@ use super::{Admin, Caller, Error};
 use crate::{
     control::State,
     health::{ClusterSnapshot, RaftPosition},
-    model::{
-        report::{ClusterView, NodeReport, StreamReports},
-        task::TaskReports,
-    },
+    model::report::{ClusterView, NodeReport},
     raft::{RaftHandle, RaftStatus},
 };
 
@@ -37,7 +34,7 @@ impl Admin {
     /// Returns what this node knows, which may be stale.
     pub(crate) fn local_snapshot(&self) -> ClusterSnapshot {
         let view = self.view.borrow().clone();
-        snapshot(&self.raft, view, &self.streams.borrow(), &self.tasks.borrow())
+        snapshot(&self.raft, view, || NodeReport::of_workers(&self.streams, &self.tasks))
     }
 
     /// Returns a snapshot from a linearizable read.
@@ -121,13 +118,8 @@ impl SnapshotChanges {
     }
 }
 
-/// Combines this node's state and Raft status with the last view that it received, and the reports of its own streams.
-pub(crate) fn snapshot(
-    raft: &RaftHandle,
-    view: ClusterView,
-    streams: &StreamReports,
-    tasks: &TaskReports,
-) -> ClusterSnapshot {
+/// Combines this node's state and Raft status with the last view that it received, and the reports of its `workers`.
+pub(crate) fn snapshot(raft: &RaftHandle, view: ClusterView, workers: impl FnOnce() -> NodeReport) -> ClusterSnapshot {
     let RaftStatus { node_id, leader, term, last_log_index, applied_index, voters, .. } =
         raft.status().borrow().clone();
     let state = raft.state().borrow().clone();
@@ -137,9 +129,7 @@ pub(crate) fn snapshot(
         term,
         last_log_index,
         applied_index,
-        streams: streams.iter().map(|(name, report)| (name.clone(), report.borrow().clone())).collect(),
-        tasks: tasks.clone(),
-        ..NodeReport::default()
+        ..workers()
     };
     ClusterSnapshot::new(state, RaftPosition { node_id, leader, term, applied_index, voters }, view, own)
 }

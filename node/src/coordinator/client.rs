@@ -29,7 +29,7 @@ use crate::{
         report::{ClusterView, NodeReport, StreamReports},
         task::TaskReports,
     },
-    raft::RaftHandle,
+    raft::{RaftHandle, RaftStatus},
 };
 
 const REPORT_EVERY: Duration = Duration::from_millis(100);
@@ -187,7 +187,7 @@ impl PresenceSender {
     }
 
     async fn send_report(&mut self, local: &PresenceClient, suspects: Vec<NodeId>) -> Result<(), Status> {
-        let report = local.report(self.tasks.borrow().clone());
+        let report = local.report(&self.tasks);
         let counts = self.pace.is_due(report.streams.len());
         let events = match &mut self.events {
             Some(reported) => local.events.next_batch(reported, EVENTS_BYTES_MAX),
@@ -209,26 +209,20 @@ impl PresenceSender {
 }
 
 impl PresenceClient {
-    fn report(&self, tasks: TaskReports) -> NodeReport {
-        let status = self.raft.status();
-        let status = status.borrow();
+    fn report(&self, tasks: &watch::Receiver<TaskReports>) -> NodeReport {
+        let RaftStatus { node_id, term, last_log_index, applied_index, .. } = *self.raft.status().borrow();
+        let leaving = *self.leaving.borrow();
         NodeReport {
-            id: status.node_id,
+            id: node_id,
             name: self.name.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             page: self.page.clone(),
-            leaving: *self.leaving.borrow(),
+            leaving,
             make_before_break: true,
-            term: status.term,
-            last_log_index: status.last_log_index,
-            applied_index: status.applied_index,
-            streams: self
-                .streams
-                .borrow()
-                .iter()
-                .map(|(name, report)| (name.clone(), report.borrow().clone()))
-                .collect(),
-            tasks,
+            term,
+            last_log_index,
+            applied_index,
+            ..NodeReport::of_workers(&self.streams, tasks)
         }
     }
 

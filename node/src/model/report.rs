@@ -40,6 +40,18 @@ pub struct NodeReport {
     pub tasks: TaskReports,
 }
 
+impl NodeReport {
+    /// Returns a report with only the current streams and tasks.
+    ///
+    /// A `borrow` is a read lock that queues behind a waiting sender. Holding two at once, in a different order than another
+    /// thread, would deadlock both threads and both senders.
+    pub(crate) fn of_workers(streams: &watch::Receiver<StreamReports>, tasks: &watch::Receiver<TaskReports>) -> Self {
+        let streams = streams.borrow().iter().map(|(name, report)| (name.clone(), report.borrow().clone())).collect();
+        let tasks = tasks.borrow().clone();
+        Self { streams, tasks, ..Self::default() }
+    }
+}
+
 /// A node's last report as the leader knows it.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct NodeView {
@@ -54,4 +66,36 @@ pub struct NodeView {
 pub struct ClusterView {
     pub leader: NodeId,
     pub nodes: BTreeMap<NodeId, NodeView>,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{sync::mpsc, thread, time::Duration};
+
+    use super::*;
+
+    /// Returns whether `other` can be updated while a report waits for an update of `busy` to end.
+    fn is_free<A, B: Send + Sync>(busy: &watch::Sender<A>, other: &watch::Sender<B>, report: impl Fn() + Send) -> bool {
+        let ((updated, has_updated), mut is_free) = (mpsc::channel(), false);
+        thread::scope(|scope| {
+            busy.send_modify(|_| {
+                scope.spawn(report);
+                thread::sleep(Duration::from_millis(100));
+                scope.spawn(move || {
+                    other.send_modify(|_| {});
+                    let _ = updated.send(());
+                });
+                is_free = has_updated.recv_timeout(Duration::from_secs(10)).is_ok();
+            });
+        });
+        is_free
+    }
+
+    #[test]
+    fn a_report_holds_no_channel_while_it_waits_for_another() {
+        let (streams, tasks) = (watch::channel(StreamReports::new()), watch::channel(TaskReports::new()));
+        let report = || drop(NodeReport::of_workers(&streams.1, &tasks.1));
+        assert!(is_free(&tasks.0, &streams.0, report));
+        assert!(is_free(&streams.0, &tasks.0, report));
+    }
 }

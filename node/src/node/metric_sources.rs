@@ -33,8 +33,9 @@ pub(super) fn connect(metrics: &Metrics, admin: &Admin, worker: &Worker, credent
         let others = snapshot.state.nodes().values().filter(|node| is_leader && node.id != status.node_id);
         let peers =
             others.filter_map(|node| Some((node.name.clone(), snapshot.node(node.id)?.last_contact_ms as f64 / 1e3)));
+        let streams = streams.borrow().values().map(|report| report.borrow().clone()).collect();
         Facts {
-            streams: streams.borrow().values().map(|report| report.borrow().clone()).collect(),
+            streams,
             states: states.map(|condition| (condition.connector.name.clone(), condition.state)).collect(),
             raft: RaftFacts {
                 has_leader: snapshot.raft.leader.is_some(),
