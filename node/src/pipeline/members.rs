@@ -247,6 +247,7 @@ impl StreamTable {
                 has_cursor: options.feed.spec.rules.cursor.is_some(),
                 has_default_partition: !has_keys && options.policy.partition.is_none(),
                 partitions: None,
+                accounts: accounts.clone(),
                 plan,
                 target,
                 new_target,

@@ -40,6 +40,7 @@ pub(super) struct LookupRequest {
     pub(super) has_default_partition: bool,
     /// The partition count of a topic that the stream has not written to, filled in by [`create`].
     pub(super) partitions: Option<usize>,
+    pub(super) accounts: kafka::SequenceCoverage,
 }
 
 impl LookupRequest {
@@ -109,6 +110,7 @@ impl SharedTailReader {
         self.bound_gaps(&streams, &mut found).await;
         let mut notices = Vec::new();
         for (asked, read) in streams.iter().zip(&found).filter_map(|(asked, read)| Some((asked, read.as_ref().ok()?))) {
+            asked.accounts.are_committed(read.tail.records.iter().map(|it| (it.partition, it.epoch, it.sequence)));
             notices.extend(self.losses(asked, &read.offsets).await);
             let unused = asked.partitions.filter(|count| *count > 1 && asked.has_default_partition);
             notices.extend(

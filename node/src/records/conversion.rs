@@ -92,6 +92,18 @@ impl SequenceCoverage {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         state.existing.extend(numbers.filter_map(Target::first_of_topic));
     }
+
+    /// Notes records found in the topics, each as partition number, epoch and sequence. If they are part of the last
+    /// write, its other records account only for what follows them when they are converted again.
+    pub(crate) fn are_committed(&self, records: impl Iterator<Item = (i32, u64, u64)>) {
+        let state = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        for (number, _, sequence) in records.filter(|(_, epoch, _)| *epoch == state.epoch) {
+            for covered in [&mut state.before, &mut state.after] {
+                let through = covered.entry(number).or_default();
+                *through = sequence.max(*through);
+            }
+        }
+    }
 }
 
 impl CoverageState {
@@ -509,6 +521,16 @@ mod tests {
         assert_eq!(write(3, 6, &[GONE]), (vec![], 1));
         assert_eq!(write(3, 7, &[r#"{"p":3}"#]), (vec![(7, 6)], 0));
         assert_eq!(write(4, 1, &[r#"{"p":4}"#]), (vec![(1, 1)], 0));
+    }
+
+    #[test]
+    fn the_rest_of_a_partly_committed_write_continues_where_each_partition_ends() {
+        let conversion = conversion(DROP_TOMBSTONES, false);
+        let batch = records(3, 1, &[r#"{"p":1}"#, r#"{"p":2}"#, GONE, r#"{"p":4}"#]);
+        convert(&conversion, &batch).expect("all records convert");
+        conversion.accounts.are_committed([(0, 2, 9), (0, 3, 1), (0, 3, 2)].into_iter());
+        let (made, _) = convert(&conversion, &batch[2..]).expect("all records convert");
+        assert_eq!(made.iter().map(accounts).collect::<Vec<_>>(), [(0, 4, 3)]);
     }
 
     #[test]

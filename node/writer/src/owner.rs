@@ -8,7 +8,7 @@ mod local_secondary;
 pub(crate) mod outbox;
 pub(crate) mod recent_commits;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use twinfeed_dedup::{Delivery, FrameCounts, Merge, MessageIdentity, Notice, Observed, Side, SubscriptionId};
 
@@ -47,6 +47,10 @@ pub(crate) struct StreamOwner {
     pub(crate) in_flight: Arc<Vec<OutRecord>>,
     /// Sequence of the last record that was handed to the producer. A batch may be written in several transactions.
     sent_through: u64,
+    /// The last write failed before its commit was requested, so it may be in the topics in any part.
+    pub(crate) was_aborted: bool,
+    /// Sequences of the records in flight that are committed, but follow one that is not.
+    committed_ahead: BTreeSet<u64>,
     /// Maximum payload size that Kafka accepts.
     pub(crate) payload_bytes_max: usize,
     pub(crate) coverage: Coverage,
@@ -149,6 +153,8 @@ impl StreamOwner {
             offsets,
             in_flight,
             sent_through: 0,
+            was_aborted: false,
+            committed_ahead: BTreeSet::new(),
             payload_bytes_max,
             coverage: Coverage::default(),
             unproven: None,

@@ -282,6 +282,11 @@ impl WriterStream {
         }
     }
 
+    /// Notes that a write with this stream's records failed before its commit was requested.
+    pub(crate) fn write_aborted(&mut self) {
+        self.owner().into_iter().for_each(|owner| owner.was_aborted = true);
+    }
+
     /// Skips the records in flight that Kafka rejects. Returns whether there were any.
     pub(crate) fn skip_records(&mut self, sequences: &BTreeSet<u64>) -> bool {
         let Some(owner) = self.owner() else { return false };

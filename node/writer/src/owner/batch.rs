@@ -60,20 +60,27 @@ impl StreamOwner {
         stamp: impl Fn(i64) -> i64,
         sent: &mut SentBatch,
     ) -> Arc<Vec<OutRecord>> {
-        let (mut count, mut bytes) = (0, 0);
+        let is_due = |record: &OutRecord| !self.committed_ahead.contains(&record.sequence);
+        let (mut passed, mut count, mut bytes) = (0, 0, 0);
         for record in Arc::make_mut(&mut self.in_flight) {
-            let with_it = bytes + record.payload.len() + FRAME_OVERHEAD_BYTES;
-            if count > 0 && with_it > bytes_max {
-                break;
+            if is_due(record) {
+                let with_it = bytes + record.payload.len() + FRAME_OVERHEAD_BYTES;
+                if count > 0 && with_it > bytes_max {
+                    break;
+                }
+                record.timestamp_ms = stamp(record.timestamp_ms);
+                (count, bytes) = (count + 1, with_it);
             }
-            record.timestamp_ms = stamp(record.timestamp_ms);
-            (count, bytes, self.sent_through) = (count + 1, with_it, record.sequence);
+            (passed, self.sent_through) = (passed + 1, record.sequence);
         }
-        let is_whole = count == self.in_flight.len();
+        self.was_aborted = false;
         sent.records += count;
         sent.bytes += bytes;
-        sent.is_full |= !is_whole || self.merge.has_ready();
-        if is_whole { Arc::clone(&self.in_flight) } else { Arc::new(self.in_flight[..count].to_vec()) }
+        sent.is_full |= passed < self.in_flight.len() || self.merge.has_ready();
+        if count == self.in_flight.len() {
+            return Arc::clone(&self.in_flight);
+        }
+        Arc::new(self.in_flight[..passed].iter().filter(|record| is_due(record)).cloned().collect())
     }
 
     /// Returns the records in flight that were last handed to the producer.
@@ -90,6 +97,7 @@ impl StreamOwner {
             // The new offsets are smaller than the known ones if the topic was deleted and recreated.
             Arc::make_mut(&mut self.offsets).extend(next_offsets);
         }
+        self.committed_ahead.retain(|sequence| *sequence > self.sent_through);
         let count = self.sent().len();
         let records = if count == self.in_flight.len() {
             self.merge.committed();
@@ -105,9 +113,12 @@ impl StreamOwner {
         records
     }
 
-    /// Notes as committed what the tail shows of the records that were sent when the producer was lost, and returns them.
-    /// That may be only the first of them: a late copy of an earlier commit ends a transaction between two requests.
-    /// Earlier records need not be in the tail, as transforms may have filtered them; later ones are converted again.
+    /// Notes as committed what the tail shows of the records that were sent when the producer was lost. Returns those
+    /// that are no longer in flight.
+    ///
+    /// If the commit was requested, a record proves all before it, which compaction may have removed since. If not, the
+    /// records were committed by a late copy of an earlier request, and each partition may lack its last ones. Messages
+    /// that transforms have filtered look missing too, and are filtered again.
     pub(crate) fn committed_in_tail(&mut self, tail: &[TailRecord]) -> Option<Arc<Vec<OutRecord>>> {
         let (Some(first), Some(last)) = (self.sent().first(), self.sent().last()) else {
             // If Kafka rejected all records of the batch, nothing is left to write.
@@ -115,7 +126,12 @@ impl StreamOwner {
         };
         let (epoch, sent) = (first.epoch, first.sequence..=last.sequence);
         let found = tail.iter().filter(|record| record.id.epoch == epoch && sent.contains(&record.id.sequence));
-        self.sent_through = found.map(|record| record.id.sequence).max()?;
+        let found = found.map(|record| record.id.sequence).filter(|sequence| !self.committed_ahead.contains(sequence));
+        let found: Vec<u64> = found.collect();
+        let proven = found.iter().copied().max().filter(|_| !self.was_aborted).unwrap_or(0);
+        self.committed_ahead.extend(found);
+        let is_committed = |sequence: &u64| *sequence <= proven || self.committed_ahead.contains(sequence);
+        self.sent_through = self.sent().iter().map(|record| record.sequence).take_while(is_committed).last()?;
         Some(self.committed([]))
     }
 

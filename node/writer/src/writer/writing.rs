@@ -145,6 +145,9 @@ impl Writer {
         if matches!(remedy, Remedy::Wait | Remedy::Reopen) && failure.at_fault.is_empty() {
             self.batch_limit.failed(self.sent);
         }
+        if !matches!(remedy, Remedy::Reopen | Remedy::Follow | Remedy::Fenced) {
+            in_flight.iter().for_each(|id| self.with(*id, now, |stream, _| stream.write_aborted()));
+        }
         // In a trial batch, only the stream on trial can be at fault.
         let own = |id: &StreamId| failure.at_fault.iter().find(|(stream, _)| stream == id).map(|(_, own)| own);
         let is_at_fault = |id: &StreamId| !is_cured && (self.excluded.is_on_trial(*id) || own(id).is_some());

@@ -77,8 +77,38 @@ fn the_tail_decides_only_about_the_part_that_was_sent() {
 fn the_rest_of_a_transaction_that_was_committed_early_is_written_again() {
     let mut fixture = backlog();
     let sent = fixture.flush();
-    fail(&mut fixture, Remedy::Reopen, &sent[..1_552]);
+    fail(&mut fixture, Remedy::Wait, &sent[..1_552]);
     assert_eq!(drain(&mut fixture).concat(), Vec::from_iter(1_553..=RECORDS));
+    assert_eq!(fixture.report(STREAM).records_committed, RECORDS);
+}
+
+/// Returns the records of one partition, in a topic with three.
+fn of_partition(records: &[OutRecord], partition: u64) -> Vec<OutRecord> {
+    records.iter().filter(|record| record.sequence % 3 == partition).cloned().collect()
+}
+
+#[test]
+fn the_partitions_that_an_early_commit_has_missed_are_written_again() {
+    for (partition, second_failure) in [(0, None), (1, None), (2, Some(Remedy::Reopen)), (1, Some(Remedy::Wait))] {
+        let mut fixture = backlog();
+        let committed = of_partition(&fixture.flush(), partition);
+        fail(&mut fixture, Remedy::Wait, &committed);
+        if let Some(remedy) = second_failure {
+            fixture.flush();
+            fail(&mut fixture, remedy, &committed);
+        }
+        let missing = (1..=RECORDS).filter(|sequence| sequence % 3 != partition);
+        assert_eq!(drain(&mut fixture).concat(), Vec::from_iter(missing));
+        assert_eq!(fixture.report(STREAM).records_committed, RECORDS);
+    }
+}
+
+#[test]
+fn records_that_compaction_has_removed_since_their_commit_are_not_written_again() {
+    let mut fixture = backlog();
+    let sent = fixture.flush();
+    fail(&mut fixture, Remedy::Reopen, &sent[sent.len() - 3..]);
+    assert!(drain(&mut fixture).is_empty());
     assert_eq!(fixture.report(STREAM).records_committed, RECORDS);
 }
 
