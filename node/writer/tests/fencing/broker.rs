@@ -140,6 +140,8 @@ pub(crate) struct Broker {
     transactions_begun: u64,
     partitions: Vec<Partition>,
     has_forgotten: bool,
+    /// A transaction was committed while its producer was still sending records.
+    pub(crate) has_committed_early: bool,
 }
 
 impl Broker {
@@ -152,6 +154,7 @@ impl Broker {
             transactions_begun: 0,
             partitions: (0..partitions).map(|_| Partition::with_past()).collect(),
             has_forgotten: false,
+            has_committed_early: false,
         }
     }
 
@@ -185,7 +188,11 @@ impl Broker {
                 let is_verified = self.known(id, *who).is_ok_and(|transaction| {
                     transaction.state == State::Ongoing && transaction.partitions.contains(partition)
                 });
+                let is_committed = self.known(id, *who).is_ok_and(|transaction| {
+                    matches!(transaction.state, State::Prepared { commit: true } | State::Completed { commit: true })
+                });
                 let of = &mut self.partitions[*partition];
+                self.has_committed_early |= is_committed && of.continues_at(*who, *first_sequence);
                 match of.trouble {
                     Some(trouble) => Err(Refusal::Partition(*partition, trouble)),
                     None => {
@@ -462,6 +469,12 @@ impl Partition {
         self.deleted = self.topics();
         self.log.clear();
         self.producers.clear();
+    }
+
+    /// Returns true if the producer has written here, and a batch with this sequence is its next one instead of a copy.
+    fn continues_at(&self, who: ProducerIdentity, first_sequence: u32) -> bool {
+        let state = self.producers.get(&who.producer);
+        state.is_some_and(|state| (state.epoch, state.next_sequence) == (who.epoch, first_sequence))
     }
 
     fn append(

@@ -3,7 +3,7 @@
 //! Each stream is checked separately, using the records that carry its id. I1 (no loss), I2 (no duplicate), I3 (order)
 //! and I8 (no ack before commit; checked by the world during the run) apply if the system reported nothing for that
 //! stream. A report allows missing messages and duplicates, but only a few duplicates if subscriptions deliver in order
-//! and messages rarely repeat. I4 (single writer) and the last stable offset are always checked.
+//! and messages rarely repeat. I4 (single writer), atomicity and the last stable offset are always checked.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -108,6 +108,10 @@ pub(crate) fn judge(
     verdict.records = topic.len() as u64;
     if topic.iter().any(|stamped| stamped.stream == 0) {
         verdict.violations.push("a record without a stream is committed".to_owned());
+    }
+    // The streams here have one partition each and survive this. With several, a takeover would miss records.
+    if broker.has_committed_early {
+        verdict.violations.push("a transaction is committed before all its records have arrived".to_owned());
     }
     if plan.calm {
         let silences = (0..plan.streams).filter(|stream| !refused.contains_key(&plan.partitions[*stream]));
