@@ -22,11 +22,12 @@ const DEFAULT: [&str; 6] =
     ["kill-owner", "kill-owner-and-leader", "pause-owner", "feeds-down", "rolling-restart", "order-book-faults"];
 
 /// The further scenarios of the CI tier. Together with the default ones, they cover each class of fault.
-const CI: [&str; 20] = [
+const CI: [&str; 21] = [
     "kill-owner-at-points",
     "zombie-mid-transaction",
     "isolate-owner-from-peers",
     "late-end-txn",
+    "early-commit",
     "spill-kill-owner",
     "captures-with-preambles",
     "clock-jump",

@@ -32,7 +32,7 @@ pub(super) enum Kill {
 
 /// A repeated message becomes a dead letter: its key is a plain number, from which no field can be extracted. Every other
 /// record gets a header and a key, and is partitioned by that key. Values are unchanged, so the verifier recognises them.
-const TRANSFORMS: &[(&str, &str)] = &[
+pub(super) const TRANSFORMS: &[(&str, &str)] = &[
     ("twinfeed.value.format", "json"),
     ("transforms", "hot,number,refused,key,plain,header"),
     ("transforms.hot.type", "org.apache.kafka.connect.transforms.ValueToKey"),

@@ -13,6 +13,7 @@ mod clock_jump;
 mod commit_unanswered;
 mod composition;
 mod disk_failure;
+mod early_commit;
 mod feed_shape;
 mod feeds_down;
 mod flapping_feed;
@@ -95,6 +96,7 @@ pub const ALL: &[&dyn Scenario] = &[
     &late_requests::LateRequests::Produce,
     &late_requests::LateRequests::EndTxn,
     &late_requests::LateRequests::InitProducerId,
+    &early_commit::EarlyCommit,
     &kafka_down::KafkaDown::Killed,
     &kafka_down::KafkaDown::Frozen,
     &spill::Spill::Outage,
