@@ -59,7 +59,7 @@ pub(super) async fn run(attempt: &Attempt<'_>, source: &dyn Source) -> Result<()
     let (polls, ready) = mpsc::channel(PENDING_POLLS_MAX);
     let reading = async { Ok(attempt.stop.run_until_cancelled(read(attempt, task, polls)).await) };
     // What was polled before the source failed is still committed.
-    let (read, ()) = tokio::try_join!(reading, write(attempt, &log, ready))?;
+    let (read, ()) = tokio::try_join!(reading, write(attempt, log, ready))?;
     read.unwrap_or(Ok(()))
 }
 
@@ -235,9 +235,13 @@ async fn fit_dead_letters(
     Ok(records)
 }
 
-async fn write(attempt: &Attempt<'_>, log: &Arc<Log>, mut ready: mpsc::Receiver<Ready>) -> Result<(), TaskError> {
+async fn write(attempt: &Attempt<'_>, mut log: Arc<Log>, mut ready: mpsc::Receiver<Ready>) -> Result<(), TaskError> {
     let (status, mut polls) = (&attempt.runner.status, Vec::new());
     while ready.recv_many(&mut polls, PENDING_POLLS_MAX).await > 0 {
+        if log.producer.must_be_replaced() {
+            // Everything so far is committed, so the source can continue where it is.
+            log = Arc::new(status.step("Kafka", take_over(attempt)).await?);
+        }
         let (mut records, mut offsets, mut counts) = (Vec::new(), BTreeMap::new(), Counts::default());
         for poll in &mut polls {
             records.append(&mut poll.records);

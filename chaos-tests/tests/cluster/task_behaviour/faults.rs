@@ -10,7 +10,11 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use twinfeed_chaos::harness::{Disk, Feed, FeedOptions, sleep_for};
+use twinfeed_chaos::harness::{
+    Disk, Feed, FeedOptions, Kafka, KafkaOptions,
+    kafka_proxy::{Api, RequestFault},
+    sleep_for,
+};
 use twinfeed_test_databases::{Database, Postgres};
 
 use super::{
@@ -193,6 +197,29 @@ fn every_committed_row_of_eight_writers_is_read_once_through_kills() {
         });
     }
     println!("{} rows, each read once in both modes", committed.len());
+}
+
+#[test]
+#[ignore = "runs in `./dev test ci`"]
+fn a_source_replaces_its_producer_after_a_commit_that_was_sent_twice() {
+    let kafka = Kafka::start(KafkaOptions::Own { proxied: true }, Ipv4Addr::LOCALHOST.into()).unwrap();
+    let (fixture, proxy) = (Fixture::start_on(kafka.bootstrap(), 1, &[]), &kafka.proxies[0]);
+    let (input, topic) = (fixture.path("in"), fixture.name("lines"));
+    let mut file = File::create(&input).unwrap();
+    fixture.put("source", &json!({ "connector.class": "FileStreamSource", "file": input, "topic": topic }));
+    let mut commit_line = |n: u64| {
+        writeln!(file, "{n}").unwrap();
+        fixture.wait_equal(&n, || fixture.status("source").records_committed);
+    };
+    commit_line(1);
+    let initialisations = proxy.seen(Api::InitProducerId);
+    proxy.set(Api::EndTxn, RequestFault::LoseResponse, 1);
+    commit_line(2);
+    commit_line(3);
+    assert!(proxy.touched() == 1 && proxy.seen(Api::InitProducerId) > initialisations);
+    let output = fixture.path("out");
+    fixture.put("sink", &json!({ "connector.class": "FileStreamSink", "file": output, "topics": topic }));
+    fixture.wait_file("out", "1\n2\n3\n");
 }
 
 /// Appends lines to `path` until `stop`, and rotates the file by renaming. Returns the lines.

@@ -41,9 +41,14 @@ impl Fixture {
     }
 
     pub(super) fn start_with(nodes: usize, variables: &[(&str, &str)]) -> Self {
+        Self::start_on(Broker::shared().bootstrap(), nodes, variables)
+    }
+
+    /// Starts nodes that use another Kafka than the environment's.
+    pub(super) fn start_on(bootstrap: &str, nodes: usize, variables: &[(&str, &str)]) -> Self {
         let environment = Environment::new();
         let allowed = environment.files.path().display().to_string();
-        let mut options = ClusterOptions { nodes, ..ClusterOptions::new(Broker::shared().bootstrap()) };
+        let mut options = ClusterOptions { nodes, ..ClusterOptions::new(bootstrap) };
         let variables = variables.iter().copied().chain([("TWINFEED_FILES__ALLOW", allowed.as_str())]);
         options.environment.extend(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
         Self { cluster: Cluster::start(options).unwrap(), environment }

@@ -1,6 +1,9 @@
 //! The producer of a task: transactional for a source, idempotent for the dead letters of a sink.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::{Duration, Instant},
+};
 
 use rdkafka::{
     error::{KafkaError, RDKafkaErrorCode as Code},
@@ -11,7 +14,11 @@ use twinfeed_connectors::TaskError;
 use twinfeed_transform::Encoded;
 
 use super::client::{Client, REQUEST_TIMEOUT};
-use crate::kafka::{callbacks::KafkaCallbacks, options::Options};
+use crate::kafka::{
+    callbacks::KafkaCallbacks,
+    metadata::{SharedTopicClients, Tuning},
+    options::Options,
+};
 
 /// Time for the records of one write to be acknowledged, and for its whole transaction. Longer than for a stream: no
 /// takeover waits for it, and a quota may slow it down.
@@ -30,7 +37,12 @@ pub(crate) struct TaskRecord {
 /// A producer. It must not be used after an error.
 pub(crate) struct TaskProducer {
     client: Client<BaseProducer<KafkaCallbacks>>,
-    is_transactional: bool,
+    transactional_id: Option<String>,
+    tuning: Tuning,
+    /// Keeps the commit times, from which the next producer's tuning follows.
+    shared: SharedTopicClients,
+    /// Relaxed is enough: it guards no other data.
+    must_be_replaced: AtomicBool,
 }
 
 impl TaskProducer {
@@ -42,7 +54,8 @@ impl TaskProducer {
         topics: impl IntoIterator<Item = &'a str>,
     ) -> Result<Self, TaskError> {
         let id = transactional_id.unwrap_or_default();
-        let mut config = options.for_producer(id, options.tuning(id, topics));
+        let tuning = options.tuning(id, topics);
+        let mut config = options.for_producer(id, tuning);
         config
             .set("message.timeout.ms", DELIVERY_TIMEOUT.as_millis().to_string())
             .set("transaction.timeout.ms", TRANSACTION_TIMEOUT.as_millis().to_string())
@@ -51,8 +64,14 @@ impl TaskProducer {
         if transactional_id.is_none() {
             config.remove("transactional.id");
         }
-        let producer = Self { client: Client::create(options, &config)?, is_transactional: transactional_id.is_some() };
-        if producer.is_transactional {
+        let producer = Self {
+            client: Client::create(options, &config)?,
+            transactional_id: transactional_id.map(str::to_owned),
+            tuning,
+            shared: options.topics.clone(),
+            must_be_replaced: AtomicBool::new(false),
+        };
+        if transactional_id.is_some() {
             let initialised = producer.client.init_transactions(REQUEST_TIMEOUT);
             initialised.map_err(|error| producer.error("initialise the Kafka producer", &error))?;
         }
@@ -61,17 +80,26 @@ impl TaskProducer {
 
     /// Writes the records, in one transaction if the producer is transactional. After an error the outcome is unknown.
     pub(crate) fn write(&self, records: &[TaskRecord]) -> Result<(), TaskError> {
-        if !self.is_transactional {
-            return self.deliver(records);
-        }
+        let Some(id) = &self.transactional_id else { return self.deliver(records) };
         self.client.begin_transaction().map_err(|error| self.error("begin a Kafka transaction", &error))?;
         if let Err(error) = self.deliver(records) {
             // An open transaction would hold up every `read_committed` consumer of its topics until the next attempt.
             let _ = self.client.abort_transaction(Duration::from_secs(1));
             return Err(error);
         }
+        let committing = Instant::now();
         // Never resumed after a timeout: librdkafka can then take one step's result for the next.
-        self.client.commit_transaction(REQUEST_TIMEOUT).map_err(|error| self.error("commit to Kafka", &error))
+        self.client.commit_transaction(REQUEST_TIMEOUT).map_err(|error| self.error("commit to Kafka", &error))?;
+        let took = committing.elapsed();
+        self.must_be_replaced.fetch_or(self.tuning.may_hide_retry(took), Ordering::Relaxed);
+        self.shared.history(id, |it| it.committed(took, Instant::now()));
+        Ok(())
+    }
+
+    /// Returns whether a commit was slow enough to have been sent twice. Its first copy may still arrive, and would commit
+    /// part of a later transaction: records without their offsets, or the reverse.
+    pub(crate) fn must_be_replaced(&self) -> bool {
+        self.must_be_replaced.load(Ordering::Relaxed)
     }
 
     fn deliver(&self, records: &[TaskRecord]) -> Result<(), TaskError> {
