@@ -106,9 +106,8 @@ impl Results {
         let count =
             |rate, time| report_progress(&format!("{name}, {rate}/s"), start(rate).and_then(|it| it.count(time)));
         if parts.contains(&Part::Typical) {
-            let samples = start(TYPICAL_RATE).and_then(|workload| workload.consume(1, SAMPLE_TIME));
-            self.typical
-                .push(report_progress(&format!("{name}, {TYPICAL_RATE}/s"), samples).and_then(|mut it| it.pop()));
+            let sample = start(TYPICAL_RATE).and_then(|workload| workload.consume(1, SAMPLE_TIME)?.remove(0));
+            self.typical.push(report_progress(&format!("{name}, {TYPICAL_RATE}/s"), sample));
         }
         if parts.contains(&Part::Busy) {
             self.busy.push(count(BUSY_RATE, SAMPLE_TIME));
@@ -131,11 +130,8 @@ impl Results {
             sleep_for(SAMPLE_TIME);
             workload.consume(samples, SAMPLE_TIME)
         });
-        self.many = report_progress(&format!("{name}, {SLOW_STREAMS} streams"), samples)
-            .into_iter()
-            .flatten()
-            .map(Some)
-            .collect();
+        let samples = samples.unwrap_or_else(|error| vec![Err(error)]).into_iter();
+        self.many = samples.map(|sample| report_progress(&format!("{name}, {SLOW_STREAMS} streams"), sample)).collect();
     }
 }
 

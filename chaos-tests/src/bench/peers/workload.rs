@@ -54,11 +54,11 @@ impl<'a> Workload<'a> {
         Ok(workload)
     }
 
-    /// Takes this many samples with a consumer.
-    pub(super) fn consume(&self, samples: usize, time: Duration) -> Result<Vec<Sample>> {
+    /// Takes this many samples with a consumer. Each is valid or not by itself.
+    pub(super) fn consume(&self, samples: usize, time: Duration) -> Result<Vec<Result<Sample>>> {
         let consumer = Consumer::start(self.bootstrap, &self.topics.names)?;
         sleep_for(WARM_UP);
-        (0..samples).map(|_| self.sustained(consumer.sample(&|| self.subject.threads(), time)?)).collect()
+        Ok((0..samples).map(|_| self.sustained(consumer.sample(&|| self.subject.threads(), time)?)).collect())
     }
 
     /// Takes a sample of the first topic without a consumer.
