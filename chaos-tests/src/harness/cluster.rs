@@ -264,6 +264,13 @@ impl Cluster {
         Ok(())
     }
 
+    /// Waits until this node answers. Just after a restart, the others may still report its former process as up.
+    pub fn wait_answering(&self, name: &str) -> Result<()> {
+        let admin = self.admin.only_at(&self.node(name)?.admin)?;
+        wait_for("the node to answer", SETTLE_MAX, || admin.status().ok().map(drop))
+            .map_err(|error| self.explain(error))
+    }
+
     /// Waits until all running nodes are up under one leader.
     pub fn wait_settled(&self) -> Result<()> {
         wait_for("a leader and all nodes", SETTLE_MAX, || self.is_settled().then_some(()))

@@ -37,6 +37,7 @@ pub(super) fn restart_all(fixture: &mut Fixture, random: &mut StdRng) -> Result<
         let code = fixture.cluster.terminate(&name)?;
         ensure!(code == 0, "{name} exited with {code} after SIGTERM");
         fixture.cluster.start_node(&name)?;
+        fixture.cluster.wait_answering(&name)?;
         fixture.cluster.wait_settled()?;
         fixture.cluster.wait_redundant(CONNECTOR)?;
     }
