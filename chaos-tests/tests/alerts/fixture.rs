@@ -7,6 +7,10 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use rdkafka::{
+    ClientConfig, Offset, TopicPartitionList,
+    admin::{AdminClient, AdminOptions},
+};
 use twinfeed_chaos::harness::{
     Cluster, ClusterOptions, Feed, FeedOptions, Kafka, KafkaOptions, exposition, sleep_for, wait_for,
 };
@@ -104,6 +108,16 @@ impl AlertFixture {
         ];
         config.extend(more.iter().map(|(key, value)| (*key, (*value).to_owned())));
         self.cluster.admin.create(name, &config)
+    }
+
+    /// Deletes all records that the connector has written so far.
+    pub(super) fn delete_records(&self, connector: &str) -> Result<()> {
+        let admin: AdminClient<_> = ClientConfig::new().set("bootstrap.servers", self.kafka.bootstrap()).create()?;
+        let mut before = TopicPartitionList::new();
+        before.add_partition_offset(&self.topic(connector), 0, Offset::End)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+        let deleted = runtime.block_on(admin.delete_records(&before, &AdminOptions::new()))?;
+        Ok(deleted.elements().iter().try_for_each(|partition| partition.error())?)
     }
 
     /// Waits until the cluster and all connectors are healthy.

@@ -8,7 +8,8 @@ use super::prometheus::Prometheus;
 
 pub(super) const NAME: &str = "every-query-finds-its-series";
 /// The scenarios that produce the necessary series: a takeover, and a gap with its alert.
-pub(super) const SCENARIOS: [&str; 2] = ["roles-change-as-planned", "stopped-and-resumed"];
+pub(super) const SCENARIOS: [&str; 3] =
+    ["roles-change-as-planned", "stopped-and-resumed", "a-sink-misses-deleted-records"];
 
 const DASHBOARD: &str = include_str!("../../../deploy/observability/dashboards/twinfeed.json");
 

@@ -95,6 +95,7 @@ pub(super) const ALL: &[AlertScenario] = &[
     AlertScenario { prepare: no_narrow, watched: 0, lasting: 8, ..scenario("commits-are-slow", slow_commits, SLOW) },
     AlertScenario { repair: certificates_renewed, ..scenario("certificates-end-soon", certificates_end, ENDING) },
     AlertScenario { repair: delete_sink, ..scenario("a-tolerant-sinks-database-hangs", database_hangs, STALLED) },
+    AlertScenario { repair: delete_sink, ..scenario("a-sink-misses-deleted-records", sink_misses_records, SINK_GAP) },
     scenario("a-stranger-writes-in-its-place", fence_twice, FENCED),
     scenario("leaders-hang-again-and-again", hang_often, FLAPPING),
     AlertScenario {
@@ -116,6 +117,7 @@ const GAP: Expected = Expected {
     passing: &["FrequentReconnections prices secondary"],
     ..ONE_DOWN
 };
+const SINK_GAP: Expected = Expected { soon: &["GapReported sink"], ..QUIET };
 const ONE_LINE: Expected = Expected {
     soon: &["FeedRedundancyLost prices", "FrequentReconnections prices secondary"],
     late: &["FeedRedundancyLost prices", "FrequentReconnections prices secondary", "StreamAtRisk prices"],
@@ -414,11 +416,10 @@ fn slow_commits(fixture: &mut AlertFixture) -> Result<()> {
     Ok(())
 }
 
-/// Writes `prices` to a table that refuses some of its messages, then freezes the database.
-fn database_hangs(fixture: &mut AlertFixture) -> Result<()> {
-    let server = Postgres::start();
-    let database = server.create_database();
-    database.sql("create table prices (n bigint check (n % 10 <> 0))");
+/// Writes `prices` to a table with these columns, and skips the messages that it refuses.
+fn start_sink(fixture: &mut AlertFixture, columns: &str) -> Result<()> {
+    let database = fixture.database.insert(Postgres::start()).create_database();
+    database.sql(&format!("create table prices ({columns})"));
     let config = [
         ("connector.class", "JdbcSink"),
         ("connection.url", &database.jdbc_url()),
@@ -429,10 +430,24 @@ fn database_hangs(fixture: &mut AlertFixture) -> Result<()> {
         ("errors.tolerance", "all"),
     ];
     fixture.cluster.admin.create(SINK, &config.map(|(key, value)| (key, value.to_owned())))?;
-    fixture.reaches(SINK, |status| status.records_committed > 0)?;
+    fixture.reaches(SINK, |status| status.records_committed > 0)
+}
+
+fn database_hangs(fixture: &mut AlertFixture) -> Result<()> {
+    start_sink(fixture, "n bigint check (n % 10 <> 0)")?;
     fixture.seconds(3);
-    fixture.database.insert(server).freeze();
+    fixture.database.iter().for_each(|server| server.freeze());
     fixture.reaches(SINK, |status| status.state() != ConnectorState::Running)
+}
+
+/// Deletes records while the sink is stopped, as retention would.
+fn sink_misses_records(fixture: &mut AlertFixture) -> Result<()> {
+    start_sink(fixture, "n bigint, hot bigint")?;
+    fixture.cluster.admin.stop(SINK)?;
+    fixture.seconds(3);
+    fixture.delete_records(PRICES)?;
+    fixture.cluster.admin.resume(SINK)?;
+    fixture.reaches(SINK, |status| status.state() == ConnectorState::Running)
 }
 
 fn delete_sink(fixture: &mut AlertFixture) -> Result<()> {
