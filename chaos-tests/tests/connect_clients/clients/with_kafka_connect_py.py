@@ -41,7 +41,7 @@ connect.resume_connector(NAME)
 reaches("RUNNING")
 connect.reset_connector_topics(NAME)
 assert NAME in connect.list_connector_topics(NAME)
-assert len(connect.list_connector_plugins()) == 1
+assert sorted(plugin["type"] for plugin in connect.list_connector_plugins()) == ["sink"] * 2 + ["source"] * 3
 for arguments in [["info"], ["list", "--expand=info"], ["config", NAME], ["status", NAME], ["get", NAME]]:
     subprocess.run([sys.executable, "-m", "kafka_connect.cli", "--url", URL, *arguments], check=True, env=os.environ)
 connect.stop_connector(NAME)
