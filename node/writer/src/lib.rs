@@ -8,11 +8,14 @@
 #![forbid(unsafe_code)]
 
 pub mod comparison;
+pub mod completeness;
 mod deprecated;
 pub mod event;
+mod facts;
 pub mod frame;
 mod gaps;
 mod io;
+pub mod marks;
 mod owner;
 pub mod record;
 pub mod relay;
@@ -30,6 +33,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 pub use deprecated::*;
+pub use facts::{Fact, Relayed};
 pub use gaps::sequence::BackfillRange;
 pub use io::{
     AssignedRole, CommittedBatch, ConnectionSnapshot, InitPlan, Input, KafkaNotice, LookupPlan, Now, Offsets, Output,

@@ -12,6 +12,7 @@
 pub(crate) mod backoff;
 pub(crate) mod batch_limit;
 pub(crate) mod commit_interval;
+mod completeness;
 mod excluded;
 mod membership;
 mod producer_init;

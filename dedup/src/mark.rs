@@ -1,0 +1,35 @@
+//! Marks: the facts that a connection supplies about itself, in order with its frames.
+
+/// A fact about one subscription. It applies after all frames that precede it. Times are on the caller's monotonic
+/// clock, in milliseconds.
+///
+/// The time at which a frame is read is not such a fact: the frame may have waited in a socket, on the network, or
+/// behind a paused process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mark {
+    /// The server has read every subscription message, and has acknowledged those that need it.
+    Subscribed {
+        /// When the proof arrived.
+        at_ms: u64,
+        /// How much work the server may have left.
+        confirmation: Confirmation,
+    },
+    /// The connection worked at this time, and everything that the server had written by then has been read.
+    Alive {
+        /// When the ping was sent whose answer has arrived.
+        at_ms: u64,
+    },
+}
+
+/// How far the server has confirmed a subscription. A server may answer a ping before it has acted on earlier messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Confirmation {
+    /// The server has acknowledged every subscription message.
+    Acknowledged,
+    /// There was at most one subscription message, so live data shows that it has taken effect.
+    SingleRequest,
+    /// There were several subscription messages, and the server may still be working on some of them.
+    SeveralRequests,
+}

@@ -1,0 +1,61 @@
+//! What a stream's records say about its completeness: the gaps that precede them, and the time through which
+//! everything else is in the topic.
+
+use serde::{Deserialize, Serialize};
+
+/// The reason why messages may be missing. Persisted in records: never rename a variant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum GapCause {
+    /// No subscription is known to have been subscribed and alive.
+    NotSubscribed,
+    /// A subscription omitted messages, and no other one replaced them.
+    IncompleteSubscription,
+    /// The feed's sequence numbers have a hole.
+    MissingNumbers,
+    /// Messages were dropped at the buffer limit.
+    BufferFull,
+    /// A spill file is damaged or missing.
+    SpillDamaged,
+    /// Kafka rejected messages for their size.
+    RecordRejected,
+    /// Kafka has lost committed records.
+    KafkaLostRecords,
+    /// A cause that this release does not know.
+    #[serde(other)]
+    Unknown,
+}
+
+/// A period in which messages may be missing, in Unix milliseconds. Persisted in records: never rename a field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ReportedGap {
+    pub from_ms: u64,
+    pub to_ms: u64,
+    pub cause: GapCause,
+    /// This entry withdraws an earlier gap with these bounds, because its messages have been written since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub filled: bool,
+}
+
+impl ReportedGap {
+    /// Creates a gap that has not been filled.
+    pub fn new(from_ms: u64, to_ms: u64, cause: GapCause) -> Self {
+        Self { from_ms, to_ms, cause, filled: false }
+    }
+}
+
+/// What the records of one stream in one transaction say about completeness.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct BatchCompleteness {
+    /// Every message that the feed sent before this time (Unix ms) is in an earlier transaction, or in a gap that an
+    /// earlier transaction has reported. It is 0 while nothing is known. It says nothing about this transaction, so it
+    /// also holds if Kafka commits only a part of it.
+    pub complete_through_ms: u64,
+    /// The number of entries that this epoch has reported so far, including `new_gaps`.
+    pub gap_count: u32,
+    /// The entries that no committed transaction has carried yet.
+    pub new_gaps: Vec<ReportedGap>,
+}

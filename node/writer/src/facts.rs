@@ -1,0 +1,35 @@
+//! Inputs and relay messages that concern a stream's completeness.
+
+use bytes::Bytes;
+use twinfeed_dedup::Mark;
+
+use crate::{RelayMessage, StreamId};
+
+/// An input for [`Writer::learn`](crate::Writer::learn). It must keep its order relative to the [`Input`](crate::Input)s
+/// from the same source.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum Fact {
+    /// A mark of one of the stream's connections on this node. `subscription` is the id from its `Opened` event. The
+    /// mark's time is on the clock of [`Now::us`](crate::Now::us), in milliseconds.
+    Marked { stream: StreamId, subscription: u64, mark: Mark },
+    /// The other end of the relay has sent a [`Relayed::Ledger`].
+    Relayed { stream: StreamId, body: Bytes },
+    /// The highest "complete through" time in the stream's records that a lookup has read, in Unix milliseconds. Sent
+    /// before the lookup's result.
+    TopicCompleteThrough { stream: StreamId, at_ms: u64 },
+    /// The stream's subscription messages are changing, and these names, such as symbols, occur only in the new ones.
+    NamesAdded { stream: StreamId, names: Vec<String> },
+    /// An owner is to write a notice with its "complete through" time to the gap topic.
+    AnnounceCompleteness(StreamId),
+}
+
+/// A message for the other end of the relay.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum Relayed {
+    Message(RelayMessage),
+    /// A standby's marks, or the state of an owner's ledger. The body is opaque, and keeps its order relative to the
+    /// other messages. It may be dropped if the other end runs a release that does not know it.
+    Ledger(StreamId, Bytes),
+}
