@@ -30,3 +30,35 @@ pub enum MergeBug {
     /// Rule 5: a number identifies a message, whatever its content.
     NumberIsIdentity,
 }
+
+/// The removal of one rule of the ledger.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(not(feature = "faults"), allow(unreachable_pub, reason = "public only where a bug can be chosen"))]
+#[non_exhaustive]
+pub enum LedgerBug {
+    /// A subscription takes effect as soon as a ping is answered.
+    NoAllowance,
+    /// A mark counts although frames before it still wait for a decision.
+    UndecidedFramesCount,
+    /// A discarded frame does not end its subscription's claim.
+    DiscardKeepsClaim,
+    /// A subscription that is found to omit messages keeps its claim.
+    OmissionsKeepClaim,
+    /// A period without a claim is not reported.
+    NoGaps,
+    /// A period is complete before its records are committed.
+    CompleteBeforeCommit,
+    /// A standby is redundant although its claim does not join the complete period.
+    RedundantWithoutClaim,
+}
+
+/// A change to a merge that tests the ledger. It has no effect without the feature `faults`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[cfg_attr(not(feature = "faults"), allow(unreachable_pub, reason = "public only where a bug can be chosen"))]
+#[non_exhaustive]
+pub struct Experiment {
+    /// The rule to remove.
+    pub bug: Option<LedgerBug>,
+    /// With a seed, the merge makes each of its heuristic decisions at random.
+    pub guess_seed: Option<u64>,
+}

@@ -7,12 +7,9 @@ use std::collections::{HashMap, HashSet};
 
 use crate::alignment::{CleanCut, CommonRun, EQUAL_FRAMES_MIN, common, find_cut};
 use crate::fingerprint::BuildFoldingHasher;
+use crate::ledger::{ALLOWANCE_MS, SKEW_MS};
 use crate::{Distinct, Fingerprint, Shape};
 
-/// A connection that has been open this long is assumed to be subscribed, unless its frames show otherwise.
-pub(crate) const SUBSCRIBE_MS: u64 = 4_000;
-/// The skew assumed between two subscriptions that cannot be aligned.
-pub(crate) const ASSUMED_SKEW_MS: u64 = 500;
 /// Minimum duration of a short run. It exceeds any reordering between two connections.
 pub(crate) const RUN_MS_MIN: u64 = 1_000;
 /// Maximum number of frames in a preamble, and maximum duration of a burst.
@@ -38,6 +35,8 @@ pub(crate) struct FrameSample {
     /// Position within its own subscription, from 1.
     pub(crate) index: u64,
     pub(crate) at_ms: u64,
+    /// The latest `Alive` mark before a joining subscription's frame. The server sent the frame after that time.
+    pub(crate) sent_after_ms: u64,
     pub(crate) shape: Shape,
 }
 
@@ -147,7 +146,7 @@ impl SamplePair {
         let ending = CleanCut { ring: back(first.ring, last.ring), joiner: back(first.joiner, last.joiner) };
         let lasts_ms = self.lasts_ms(first, last);
         let goes_on = is_long && lasts_ms >= BURST_MS && last.joiner + 1 == self.joiner.keys.len();
-        !self.may_be_preamble(ending) && !self.may_be_preamble(last) || lasts_ms >= SUBSCRIBE_MS || goes_on
+        !self.may_be_preamble(ending) && !self.may_be_preamble(last) || lasts_ms >= ALLOWANCE_MS || goes_on
     }
 
     /// Returns whether both connections received these frames at about the same time, and distinct messages of the last
@@ -160,7 +159,7 @@ impl SamplePair {
         });
         let has_lasted = |position: usize| self.joiner.samples[position].at_ms + RUN_MS_MIN <= newest.at_ms;
         newest.shape != Shape::UNKNOWN
-            && self.lag_ms(last).unsigned_abs() <= ASSUMED_SKEW_MS
+            && self.lag_ms(last).unsigned_abs() <= SKEW_MS
             && earlier.next().is_some_and(has_lasted)
             && earlier.next().is_some()
     }
@@ -257,6 +256,8 @@ pub(crate) struct Resume {
     pub(crate) duplicates_max: u64,
     /// The joining subscription received frames so close to the switch that they may have been skipped or written twice.
     pub(crate) is_ambiguous: bool,
+    /// When the reference's last message arrived.
+    pub(crate) last_ms: u64,
 }
 
 /// Rule 4: continues from the receive time of the reference's last frame, less the skew. Matches move that point forward.
@@ -277,6 +278,7 @@ pub(crate) fn resume(pair: &SamplePair, last_ms: u64, skew_ms: u64) -> Resume {
         replay_until: replay(pair).map_or(0, |last| pair.cut_after(last).joiner),
         duplicates_max: if pair.is_concurrent { expected.saturating_sub(from) as u64 } else { 0 },
         is_ambiguous: earliest < latest,
+        last_ms,
     }
 }
 
@@ -301,43 +303,4 @@ fn replay(pair: &SamplePair) -> Option<CleanCut> {
         let is_newest = later.iter().all(|sample| sample.shape != shape && sample.shape != Shape::UNKNOWN);
         (is_newest && is_data(first, last) && pair.lasts_ms(first, last) < RUN_MS_MIN).then_some(last)
     })
-}
-
-/// Minimum silence on both connections that counts as a clean cut. It exceeds the assumed skew.
-pub(crate) const SILENCE_MS: u64 = 1_500;
-/// Control messages of one connection are at least this far apart.
-const CONTROL_EVERY_MS_MIN: u64 = 900;
-
-/// Rule 3 for a quiet feed: returns whether both connections have delivered only control messages since
-/// `silent_from_ms`, and the joining subscription has the reference's last message if it was subscribed by then.
-/// `opened_ms` is when the joining subscription connected.
-pub(crate) fn is_quiet(joiner: &[FrameSample], reference: &[FrameSample], opened_ms: u64, silent_from_ms: u64) -> bool {
-    let beside = &reference[reference.partition_point(|sample| sample.at_ms < opened_ms)..];
-    // A control kind is generated per connection: its bytes are either always the same or never shared.
-    let is_control = |shape: Shape| {
-        let [own, other] = [joiner, beside].map(|list| list.iter().filter(|s| s.shape == shape).collect::<Vec<_>>());
-        let is_slow = |list: &[&FrameSample]| {
-            // Frames that a standby received before its relay opened arrive together, so their spacing is meaningless.
-            let timed = &list[list.partition_point(|sample| sample.at_ms < opened_ms + BURST_MS)..];
-            let is_spaced = timed.windows(2).all(|two| two[1].at_ms >= two[0].at_ms + CONTROL_EVERY_MS_MIN);
-            is_spaced && list.first().is_some_and(|first| first.at_ms < silent_from_ms)
-        };
-        let fingerprints: HashSet<Fingerprint, BuildFoldingHasher> =
-            own.iter().chain(&other).map(|s| s.fingerprint).collect();
-        let is_own = fingerprints.len() == 1 || fingerprints.len() == own.len() + other.len();
-        shape != Shape::UNKNOWN && is_slow(&own) && is_slow(&other) && is_own
-    };
-    let last_message = |list: &[FrameSample]| {
-        let mut control = Vec::new();
-        list.iter().rev().copied().find(|sample| {
-            let is_known = control.contains(&sample.shape);
-            control.extend((!is_known && is_control(sample.shape)).then_some(sample.shape));
-            !control.contains(&sample.shape)
-        })
-    };
-    let (own, other) = (last_message(joiner), last_message(beside));
-    let is_shared = |last: FrameSample| {
-        last.at_ms + SILENCE_MS < opened_ms + SUBSCRIBE_MS || joiner.iter().any(|s| s.fingerprint == last.fingerprint)
-    };
-    own.iter().chain(&other).all(|last| last.at_ms < silent_from_ms) && other.is_none_or(is_shared)
 }

@@ -38,8 +38,12 @@ pub(crate) struct Joining<P> {
     attempted_ms: u64,
     /// Frames of both subscriptions at the last attempt.
     attempted_frames: u64,
-    /// The reference's next index at the time when it was found silent.
-    pub(crate) silent_reference: Option<u64>,
+    /// A mark has arrived since the last attempt.
+    has_new_evidence: bool,
+    /// Set while the reference is silent although the feed is not: when it delivered its last new message.
+    pub(crate) reference_silent_since_ms: Option<u64>,
+    /// The window entries of the frames that were written without alignment, because their channel was added.
+    pub(crate) written: Vec<u64>,
     /// Start of the period in which every attempt has found that one side omits messages.
     pub(crate) lacking_since_ms: Option<u64>,
     /// Start of the period without a live reference.
@@ -61,7 +65,9 @@ impl<P> Joining<P> {
             received: 0,
             attempt_at: ATTEMPT_FRAMES_MIN,
             attempted_frames: 0,
-            silent_reference: None,
+            has_new_evidence: false,
+            reference_silent_since_ms: None,
+            written: Vec::new(),
             attempted_ms: since_ms,
             lacking_since_ms: None,
             no_reference_since_ms: None,
@@ -84,10 +90,15 @@ impl<P> Joining<P> {
     }
 
     /// Removes the oldest frame.
-    pub(crate) fn evict(&mut self) -> Option<Frame<P>> {
-        let (_, frame) = self.frames.pop_front()?;
+    pub(crate) fn evict(&mut self) -> Option<(FrameSample, Frame<P>)> {
+        let (sample, frame) = self.frames.pop_front()?;
         self.bytes -= frame.bytes;
-        Some(frame)
+        Some((sample, frame))
+    }
+
+    /// Brings the next attempt forward, because a mark has arrived.
+    pub(crate) fn note_evidence(&mut self) {
+        self.has_new_evidence = true;
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -117,6 +128,7 @@ impl<P> Joining<P> {
     pub(crate) fn attempts(&mut self, reference_frames: u64, now_ms: u64) -> bool {
         let frames = self.received + reference_frames;
         let pause_ms = if frames == self.attempted_frames { ATTEMPT_MS_IDLE } else { ATTEMPT_MS_MIN };
+        let pause_ms = if self.has_new_evidence { 0 } else { pause_ms };
         let pause_ms = pause_ms.max(self.frames.len() as u64 / FRAMES_PER_MS);
         // Subscriptions that started together can be distinguished from equal preambles only while their counts are equal.
         let is_level = self.received == reference_frames
@@ -124,6 +136,7 @@ impl<P> Joining<P> {
             && self.received <= PREAMBLE_FRAMES_MAX;
         let is_due = is_level || self.received >= self.attempt_at || now_ms >= self.attempted_ms + pause_ms;
         if is_due {
+            self.has_new_evidence = false;
             (self.attempted_ms, self.attempted_frames) = (now_ms, frames);
             self.attempt_at = self.received + ATTEMPT_FRAMES_MIN.max(self.received / 4);
         }

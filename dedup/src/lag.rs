@@ -99,6 +99,8 @@ pub(crate) struct LagMonitor {
     kinds: KindTracker,
     recent: RecentLosses,
     shares: Shares,
+    /// Like `shares`, without the kinds that the subscriptions do not share.
+    data_shares: Shares,
     starving: [StarvationDetector; 2],
     samples: [VecDeque<UnmatchedMessage>; 2],
     agreed: MatchedRun,
@@ -123,6 +125,7 @@ impl LagMonitor {
             kinds: KindTracker::default(),
             recent: RecentLosses::default(),
             shares: Shares::default(),
+            data_shares: Shares::default(),
             starving: Default::default(),
             samples: Default::default(),
             agreed: MatchedRun::default(),
@@ -195,11 +198,6 @@ impl LagMonitor {
     /// Backdates the start of the period in which this side is the only one, if it is.
     pub(crate) fn backdate_solo(&mut self, side: Side, at_ms: u64) {
         self.solo[side.index()].backdate(at_ms);
-    }
-
-    /// Returns since when the side has been the only one, if it is also behind.
-    pub(crate) fn behind_and_solo_since_ms(&self, side: Side) -> Option<u64> {
-        self.solo[side.index()].since_ms().filter(|_| self.is_behind(side))
     }
 
     /// Notes that every frame that the side had read by `through_ms` has been merged.
@@ -298,6 +296,7 @@ impl LagMonitor {
         let counts = self.kinds.compare(seen.shape, seen.lacks, at_ms);
         self.recent.compare(seen.lacks.map(|lacks| lacks && counts), at_ms);
         self.shares.compare(seen.lacks, at_ms);
+        self.data_shares.compare(seen.lacks.map(|lacks| lacks && counts), at_ms);
         for side in Side::BOTH.into_iter().filter(|side| seen.lacks[side.index()]) {
             let samples = &mut self.samples[side.other().index()];
             if samples.len() >= SAMPLES_MAX {
@@ -356,6 +355,7 @@ impl LagMonitor {
         let counted = self.kinds.matched_late(shape, side);
         if counted {
             self.recent.matched_late(side, created_at_ms);
+            self.data_shares.matched_late(side, created_at_ms);
         }
         self.shares.matched_late(side, created_at_ms);
     }
@@ -439,7 +439,7 @@ impl LagMonitor {
 
     fn check_shares(&mut self, now_ms: u64, changes: &mut Vec<LagChange>) {
         for side in Side::BOTH {
-            let lacks = self.shares.lacks(side, now_ms);
+            let lacks = self.difference(side, now_ms);
             match self.differs_since_ms[side.index()] {
                 None if shares::is_difference(lacks) => {
                     self.differs_since_ms[side.index()] = Some(now_ms);
@@ -454,8 +454,22 @@ impl LagMonitor {
         }
     }
 
+    /// Returns the share of the last minute's messages that the side lacks. Per-connection messages, such as heartbeats,
+    /// cancel out, because each side lacks as many of them.
+    fn difference(&self, side: Side, now_ms: u64) -> MessageShare {
+        let data = |side: Side| self.data_shares.lacks(side, now_ms).messages;
+        let unshared = |side: Side| self.shares.lacks(side, now_ms).messages.saturating_sub(data(side));
+        let messages = data(side) + unshared(side).saturating_sub(unshared(side.other()));
+        MessageShare { messages, of: self.shares.lacks(side, now_ms).of }
+    }
+
     pub(crate) fn is_behind(&self, side: Side) -> bool {
         self.behind[side.index()].is_some()
+    }
+
+    /// Returns whether the side still lacks the latest messages of some kind.
+    pub(crate) fn has_run(&self, side: Side) -> bool {
+        !self.kinds.has_no_run(side)
     }
 
     pub(crate) fn behind_since_ms(&self, side: Side) -> Option<u64> {

@@ -1,118 +1,369 @@
-//! The ledger: pending messages for the standby, and the commit that each of its frames is waiting for.
+//! The ledger: derives a stream's completeness from marks, and from what became of each frame.
 //!
-//! The merge keeps one per standby. Frames are resolved individually, because a later frame can reach the topic first.
-//! The cost of an ack is proportional to its size, not to the number of waiting frames.
+//! A period is *complete* if some subscription had subscribed before it, was alive after it, and every frame that it
+//! delivered in between is in the topic. Every other period is a *gap*.
+//!
+//! The ledger knows nothing about the content of messages or about alignment. Whatever the merge guesses, a frame that
+//! it discards ends that subscription's claim, so a wrong guess can cause a needless gap but not an unreported loss.
+//! Times are milliseconds on the merge's clock.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::VecDeque;
 
-use crate::{Ack, Fingerprint, RecordId, Resolved, SubscriptionId, ToStandby, shrink};
+use crate::bug::LedgerBug;
+use crate::{Confirmation, SubscriptionId};
+
+/// A server is assumed to send a message to all its connections within this time.
+pub(crate) const SKEW_MS: u64 = 500;
+/// A server is assumed to act on a subscription message that it does not acknowledge within this time of reading it.
+pub(crate) const ALLOWANCE_MS: u64 = 4_000;
+
+impl Confirmation {
+    /// Returns how long after its `Subscribed` mark a subscription has taken effect at the latest.
+    pub fn allowance_ms(self) -> u64 {
+        if self == Self::Acknowledged { SKEW_MS } else { ALLOWANCE_MS }
+    }
+}
+
+/// A period for which no subscription has a claim.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Gap {
+    /// The time through which the stream was complete.
+    pub from_ms: u64,
+    /// When the next subscription takes effect, which may be a few seconds from now. If that is not known yet, it is
+    /// the time of the report, and a later gap continues this one.
+    pub to_ms: u64,
+    /// The sequence of the last record before the gap; 0 if this owner has assigned none.
+    pub after_sequence: u64,
+    /// The subscription that continues the stream, if there is one.
+    pub subscription: Option<SubscriptionId>,
+}
+
+/// The period for which one subscription has delivered every message.
+#[derive(Debug)]
+struct Claim {
+    id: SubscriptionId,
+    opened_ms: u64,
+    /// The time of the `Subscribed` mark, and its confirmation.
+    subscribed: Option<(u64, Confirmation)>,
+    /// When the subscription took effect at the latest.
+    effective_ms: u64,
+    /// The claim does not begin before this time, because an earlier frame was discarded.
+    discarded_until_ms: u64,
+    /// The latest `Alive` mark whose preceding frames are all decided.
+    through_ms: u64,
+    /// The later `Alive` marks: the number of frames before each, and its time.
+    waiting: VecDeque<(u64, u64)>,
+    is_closed: bool,
+    /// The subscription is known to omit messages, so its marks prove nothing.
+    is_void: bool,
+    /// The open gap has been reported ahead of this subscription's records.
+    follows_report: bool,
+}
+
+impl Claim {
+    /// Returns when the claim begins; `u64::MAX` while the subscription is not known to take effect.
+    fn from_ms(&self) -> u64 {
+        self.effective_ms.max(self.discarded_until_ms)
+    }
+
+    fn may_grow(&self) -> bool {
+        !self.is_void && (!self.is_closed || !self.waiting.is_empty())
+    }
+}
+
+/// The current time, and the sequence of the last record that the merge has assigned.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Position {
+    pub(crate) now_ms: u64,
+    pub(crate) assigned: u64,
+}
 
 #[derive(Debug, Default)]
-pub(crate) struct AckLedger {
-    /// Frames by the sequence that has to be committed before they are resolved.
-    waiting: BinaryHeap<Reverse<UnresolvedRun>>,
-    /// The most recent run, while it can still grow.
-    latest: Option<UnresolvedRun>,
-    waiting_frames: usize,
-    resolved: Vec<Resolved>,
-    messages: Vec<ToStandby>,
-    last_sent: Option<StandbyState>,
+pub(crate) struct Ledger {
+    claims: Vec<Claim>,
+    /// Every earlier message has a record or lies in a reported gap. `None` until the stream has begun.
+    through_ms: Option<u64>,
+    /// How far the gap after `through_ms` has been reported.
+    reported_ms: Option<u64>,
+    /// No claim can continue the complete period.
+    is_interrupted: bool,
+    /// Values of `through_ms`, each with the sequence that must be committed for it to hold in the topic.
+    uncommitted: VecDeque<(u64, u64)>,
+    committed_ms: Option<u64>,
+    gaps: Vec<Gap>,
+    bug: Option<LedgerBug>,
 }
 
-/// A run of consecutive frames with consecutive records. A backlog of any length is usually a single run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct UnresolvedRun {
-    sequence: u64,
-    subscription: SubscriptionId,
-    index: u64,
-    record: RecordId,
-    frames: u64,
-}
-
-impl UnresolvedRun {
-    /// Returns the run without its first `frames` frames.
-    fn after(self, frames: u64) -> Self {
-        Self {
-            sequence: self.sequence + frames,
-            index: self.index + frames,
-            record: RecordId { sequence: self.record.sequence + frames, ..self.record },
-            frames: self.frames - frames,
-            ..self
-        }
-    }
-}
-
-/// The state of the standby's subscription, as reported in an ack.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct StandbyState {
-    pub(crate) subscription: SubscriptionId,
-    pub(crate) aligned: bool,
-    pub(crate) whole: bool,
-    pub(crate) redundant: bool,
-}
-
-impl AckLedger {
-    /// Resolves the frame as soon as `sequence` is committed.
-    pub(crate) fn resolve_after(&mut self, sequence: u64, frame: Resolved) {
-        let Resolved { subscription, index, record } = frame;
-        let next = UnresolvedRun { sequence, subscription, index, record, frames: 0 };
-        self.waiting_frames += 1;
-        match &mut self.latest {
-            Some(run) if run.after(run.frames) == next => run.frames += 1,
-            latest => self.waiting.extend(latest.replace(UnresolvedRun { frames: 1, ..next }).map(Reverse)),
-        }
+impl Ledger {
+    #[cfg(feature = "faults")]
+    pub(crate) fn set_bug(&mut self, bug: Option<LedgerBug>) {
+        self.bug = bug;
     }
 
-    /// Resolves the frame now. Index 0 removes the record from the surplus.
-    pub(crate) fn resolve(&mut self, frame: Resolved) {
-        self.resolved.push(frame);
+    /// Continues the ledger of an earlier owner, whose records are complete through this time. No subscription is
+    /// known to continue them until it is passed to [`Ledger::link`].
+    pub(crate) fn continue_from(&mut self, through_ms: u64) {
+        *self = Self { claims: std::mem::take(&mut self.claims), bug: self.bug, ..Self::default() };
+        self.through_ms = Some(through_ms);
+        self.committed_ms = Some(through_ms);
     }
 
-    pub(crate) fn send_surplus(&mut self, subscription: SubscriptionId, snapshot: Vec<u8>) {
-        self.messages.push(ToStandby::Surplus { subscription, snapshot });
+    /// Adds a subscription, or forgets all that is known about one.
+    pub(crate) fn open(&mut self, id: SubscriptionId, now_ms: u64) {
+        self.remove(id);
+        self.claims.push(Claim {
+            id,
+            opened_ms: now_ms,
+            subscribed: None,
+            effective_ms: u64::MAX,
+            discarded_until_ms: 0,
+            through_ms: 0,
+            waiting: VecDeque::new(),
+            is_closed: false,
+            is_void: false,
+            follows_report: false,
+        });
     }
 
-    /// Queues an ack. An ack without changes is skipped, unless it reports a commit (`unseen` is `Some`).
-    pub(crate) fn ack(&mut self, standing: StandbyState, committed: u64, unseen: Option<Vec<(RecordId, Fingerprint)>>) {
-        self.waiting.extend(self.latest.take_if(|run| run.sequence <= committed).map(Reverse));
-        while let Some(&Reverse(run)) = self.waiting.peek()
-            && run.sequence <= committed
+    /// Handles the `Subscribed` mark.
+    pub(crate) fn subscribed(&mut self, id: SubscriptionId, at_ms: u64, confirmation: Confirmation) {
+        let allowance_ms = if self.has(LedgerBug::NoAllowance) { 0 } else { confirmation.allowance_ms() };
+        let Some(claim) = self.claim_mut(id) else { return };
+        let effective_ms = at_ms + allowance_ms;
+        claim.subscribed = Some((at_ms, confirmation));
+        claim.effective_ms = claim.effective_ms.min(effective_ms.max(claim.opened_ms + SKEW_MS));
+    }
+
+    /// Ends the allowance of a subscription that delivers live data, unless other channels may still be missing.
+    pub(crate) fn delivers_live_data(&mut self, id: SubscriptionId, now_ms: u64) {
+        if let Some(claim) = self.claim_mut(id)
+            && claim.subscribed.is_some_and(|(_, confirmation)| confirmation != Confirmation::SeveralRequests)
         {
-            self.waiting.pop();
-            let done = run.frames.min(committed - run.sequence + 1);
-            let resolved = |UnresolvedRun { subscription, index, record, .. }| Resolved { subscription, index, record };
-            self.resolved.extend((0..done).map(|frames| resolved(run.after(frames))));
-            self.waiting.extend((done < run.frames).then(|| Reverse(run.after(done))));
-            self.waiting_frames -= done as usize;
+            claim.effective_ms = claim.effective_ms.min(now_ms);
         }
-        if let Some(capacity) = shrink::shrunk_capacity(self.waiting.len(), self.waiting.capacity()) {
-            self.waiting.shrink_to(capacity);
+    }
+
+    /// Notes that the subscription continues the topic without a gap, whenever it subscribed: it begins the stream,
+    /// resumes from a cursor, or had that claim under the former owner.
+    pub(crate) fn link(&mut self, id: SubscriptionId, now_ms: u64) {
+        let reported_ms = self.reported_ms.map(|to_ms| to_ms.min(now_ms));
+        self.close_report();
+        self.through_ms = self.through_ms.max(reported_ms).or(Some(now_ms));
+        if let Some(claim) = self.claim_mut(id) {
+            claim.effective_ms = 0;
+            claim.discarded_until_ms = 0;
         }
-        if unseen.is_none() && self.resolved.is_empty() && self.last_sent == Some(standing) {
+        self.is_interrupted = false;
+    }
+
+    /// Handles an `Alive` mark that follows this many frames.
+    pub(crate) fn alive(&mut self, id: SubscriptionId, frames: u64, at_ms: u64) {
+        if let Some(claim) = self.claim_mut(id).filter(|claim| !claim.is_void) {
+            claim.waiting.pop_back_if(|(before, _)| *before == frames);
+            claim.waiting.push_back((frames, at_ms));
+        }
+    }
+
+    /// Notes that each of the subscription's first `frames` frames has been written, is a copy, or was discarded.
+    pub(crate) fn decided(&mut self, id: SubscriptionId, frames: u64) {
+        let frames = if self.has(LedgerBug::UndecidedFramesCount) { u64::MAX } else { frames };
+        let Some(claim) = self.claim_mut(id) else { return };
+        while let Some((_, at_ms)) = claim.waiting.pop_front_if(|(before, _)| *before <= frames) {
+            claim.through_ms = claim.through_ms.max(at_ms);
+        }
+    }
+
+    /// Notes that a frame that arrived at this time is not in the topic. Only another subscription can account for it.
+    pub(crate) fn discarded(&mut self, id: SubscriptionId, at_ms: u64) {
+        let is_ignored = self.has(LedgerBug::DiscardKeepsClaim);
+        if let Some(claim) = self.claim_mut(id).filter(|_| !is_ignored) {
+            claim.discarded_until_ms = claim.discarded_until_ms.max(at_ms + SKEW_MS);
+        }
+    }
+
+    /// Sets whether the subscription's connection has ended.
+    pub(crate) fn set_closed(&mut self, id: SubscriptionId, is_closed: bool) {
+        if let Some(claim) = self.claim_mut(id) {
+            claim.is_closed = is_closed;
+        }
+    }
+
+    /// Forgets a subscription from which nothing more comes.
+    pub(crate) fn remove(&mut self, id: SubscriptionId) {
+        self.claims.retain(|claim| claim.id != id);
+    }
+
+    /// Withdraws the claim of a subscription that has omitted messages since this time, although it answered pings.
+    pub(crate) fn distrust(&mut self, id: SubscriptionId, since_ms: u64) {
+        let is_ignored = self.has(LedgerBug::OmissionsKeepClaim);
+        let Some(claim) = self.claim_mut(id).filter(|_| !is_ignored) else { return };
+        let was_relied_on = claim.through_ms > since_ms.max(claim.from_ms());
+        claim.is_void = true;
+        claim.through_ms = claim.through_ms.min(since_ms);
+        claim.waiting.clear();
+        if was_relied_on {
+            self.retract(since_ms);
+        }
+    }
+
+    /// Lets a distrusted subscription begin a new claim.
+    pub(crate) fn trust_again(&mut self, id: SubscriptionId, now_ms: u64) {
+        if let Some(claim) = self.claim_mut(id).filter(|claim| claim.is_void) {
+            claim.is_void = false;
+            claim.discarded_until_ms = claim.discarded_until_ms.max(now_ms);
+        }
+    }
+
+    /// Moves the end of the complete period back.
+    pub(crate) fn retract(&mut self, to_ms: u64) {
+        if self.through_ms.is_some_and(|through_ms| through_ms > to_ms) {
+            self.through_ms = Some(to_ms);
+            self.close_report();
+            self.committed_ms = self.committed_ms.map(|committed_ms| committed_ms.min(to_ms));
+            self.uncommitted.retain(|(_, through_ms)| *through_ms <= to_ms);
+        }
+    }
+
+    /// Notes that a subscription may have taken effect only now, later than its allowance. The gap before it is extended.
+    pub(crate) fn begins_late(&mut self, id: SubscriptionId, position: Position) {
+        let Some(claim) = self.claim_mut(id).filter(|claim| claim.from_ms() < position.now_ms) else { return };
+        let from_ms = claim.from_ms();
+        claim.effective_ms = position.now_ms;
+        self.retract(from_ms);
+        self.update(position);
+    }
+
+    /// Extends the complete period as far as the claims allow. If none can continue it, reports the gap up to the next
+    /// claim that has been proven.
+    pub(crate) fn update(&mut self, position: Position) {
+        let Some(before_ms) = self.through_ms else { return };
+        let mut through_ms = before_ms;
+        loop {
+            let continuing = || self.claims.iter().filter(|claim| claim.from_ms() <= through_ms);
+            if let Some(proven_ms) = continuing().map(|claim| claim.through_ms).max().filter(|ms| *ms > through_ms) {
+                through_ms = proven_ms;
+                self.close_report();
+                continue;
+            }
+            self.is_interrupted = !continuing().any(Claim::may_grow);
+            let proven = self.claims.iter().filter(|claim| claim.through_ms >= claim.from_ms());
+            let next = proven.map(|claim| (claim.from_ms(), claim.id)).filter(|(ms, _)| *ms > through_ms).min();
+            let Some((from_ms, id)) = next.filter(|_| self.is_interrupted) else { break };
+            self.through_ms = Some(through_ms);
+            self.report(from_ms, Some(id), position.assigned);
+            self.close_report();
+            through_ms = from_ms;
+        }
+        self.through_ms = Some(through_ms);
+        // Report the rest of an open gap as soon as its end is known.
+        let followers = self.claims.iter().filter(|claim| claim.follows_report && claim.may_grow());
+        if let Some((from_ms, id)) =
+            followers.map(|claim| (claim.from_ms(), claim.id)).min().filter(|(ms, _)| *ms < u64::MAX)
+        {
+            self.report(from_ms, Some(id), position.assigned);
+        }
+        if through_ms > before_ms {
+            self.uncommitted.pop_back_if(|(sequence, _)| *sequence == position.assigned);
+            self.uncommitted.push_back((position.assigned, through_ms));
+        }
+    }
+
+    /// Returns whether no claim can continue the complete period, so that a gap is open.
+    #[inline]
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.is_interrupted
+    }
+
+    /// Reports an open gap before the records of this subscription, or of a new owner that has none.
+    pub(crate) fn before_writing(&mut self, id: Option<SubscriptionId>, position: Position) {
+        let mut to_ms = position.now_ms;
+        if !self.is_interrupted {
             return;
         }
-        self.last_sent = Some(standing);
-        let StandbyState { subscription, aligned, whole, redundant } = standing;
-        let resolved = std::mem::take(&mut self.resolved);
-        let unseen = unseen.unwrap_or_default();
-        self.messages.push(ToStandby::Ack(Ack { subscription, unseen, resolved, aligned, whole, redundant }));
+        if let Some(claim) = id.and_then(|id| self.claim_mut(id)) {
+            if std::mem::replace(&mut claim.follows_report, true) {
+                return;
+            }
+            if claim.may_grow() && claim.from_ms() < u64::MAX {
+                to_ms = claim.from_ms();
+            }
+        }
+        self.report(to_ms, id, position.assigned);
     }
 
-    /// Returns whether this state differs from the last one sent to the standby.
-    pub(crate) fn has_changed(&self, standing: StandbyState) -> bool {
-        self.last_sent.is_some_and(|reported| reported != standing)
+    /// Reports the part of the gap up to `to_ms` that has not been reported.
+    fn report(&mut self, to_ms: u64, subscription: Option<SubscriptionId>, after_sequence: u64) {
+        let Some(from_ms) = self.reported_ms.or(self.through_ms) else { return };
+        let to_ms = to_ms.max(from_ms);
+        if (to_ms > from_ms || self.reported_ms.is_none()) && !self.has(LedgerBug::NoGaps) {
+            self.gaps.push(Gap { from_ms, to_ms, after_sequence, subscription });
+        }
+        self.reported_ms = Some(to_ms);
     }
 
-    pub(crate) fn has_resolved(&self) -> bool {
-        !self.resolved.is_empty()
+    /// Forgets what has been reported, because the complete period has moved.
+    fn close_report(&mut self) {
+        self.reported_ms = None;
+        for claim in &mut self.claims {
+            claim.follows_report = false;
+        }
     }
 
-    pub(crate) fn take_messages(&mut self) -> Vec<ToStandby> {
-        std::mem::take(&mut self.messages)
+    /// Notes that the records up to this sequence are in the topic.
+    pub(crate) fn committed(&mut self, sequence: u64) {
+        let sequence = if self.has(LedgerBug::CompleteBeforeCommit) { u64::MAX } else { sequence };
+        while let Some((_, through_ms)) = self.uncommitted.pop_front_if(|(needed, _)| *needed <= sequence) {
+            self.committed_ms = Some(through_ms);
+        }
     }
 
-    pub(crate) fn unacked_frames(&self) -> usize {
-        self.waiting_frames + self.resolved.len()
+    /// Returns the time before which every message is in the topic or in a reported gap.
+    pub(crate) fn complete_through_ms(&self) -> Option<u64> {
+        self.committed_ms
+    }
+
+    pub(crate) fn has_begun(&self) -> bool {
+        self.through_ms.is_some()
+    }
+
+    pub(crate) fn take_gaps(&mut self) -> Vec<Gap> {
+        std::mem::take(&mut self.gaps)
+    }
+
+    /// Returns whether this subscription alone could continue the complete period.
+    pub(crate) fn can_continue(&self, id: SubscriptionId) -> bool {
+        let is_joined = |claim: &Claim| self.through_ms.is_some_and(|through_ms| claim.from_ms() <= through_ms);
+        self.has(LedgerBug::RedundantWithoutClaim)
+            || self.claim(id).is_some_and(|claim| claim.subscribed.is_some() && is_joined(claim))
+    }
+
+    /// Returns when the subscription's claim begins, if that is still ahead of the complete period. An `Alive` mark past
+    /// that time joins the two, or closes the gap between them.
+    pub(crate) fn unjoined_from_ms(&self, id: SubscriptionId) -> Option<u64> {
+        let from_ms = self.claim(id).filter(|claim| claim.may_grow())?.from_ms();
+        (from_ms < u64::MAX && Some(from_ms) > self.through_ms).then_some(from_ms)
+    }
+
+    /// Returns whether a frame of this subscription has been discarded.
+    pub(crate) fn has_discarded(&self, id: SubscriptionId) -> bool {
+        self.claim(id).is_some_and(|claim| claim.discarded_until_ms > 0)
+    }
+
+    /// Returns whether the subscription's claim had begun by this time.
+    pub(crate) fn had_begun(&self, id: SubscriptionId, at_ms: u64) -> bool {
+        self.claim(id).is_some_and(|claim| claim.from_ms() <= at_ms)
+    }
+
+    fn claim(&self, id: SubscriptionId) -> Option<&Claim> {
+        self.claims.iter().find(|claim| claim.id == id)
+    }
+
+    fn claim_mut(&mut self, id: SubscriptionId) -> Option<&mut Claim> {
+        self.claims.iter_mut().find(|claim| claim.id == id)
+    }
+
+    fn has(&self, bug: LedgerBug) -> bool {
+        cfg!(feature = "faults") && self.bug == Some(bug)
     }
 }

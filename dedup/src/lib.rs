@@ -13,13 +13,16 @@
 #![deny(missing_docs)]
 
 mod accounting;
+mod acks;
 mod alignment;
 mod bug;
 mod chain;
 mod deprecated;
+mod distinct_cut;
 mod evidence;
 mod fingerprint;
 mod history;
+mod hold_rules;
 mod identify;
 mod inspector;
 mod joining;
@@ -41,17 +44,19 @@ mod retention;
 mod ring;
 mod shape;
 mod shrink;
+mod silence;
 mod slots;
 pub mod snapshot;
 mod window;
 
 pub use accounting::{DiscardReason, FrameCounts};
 #[cfg(feature = "faults")]
-pub use bug::MergeBug;
+pub use bug::{Experiment, LedgerBug, MergeBug};
 pub use deprecated::*;
 pub use fingerprint::{Fingerprint, FrameKind};
 pub use identify::{Fields, MessageIdentity, PointerError, Predecessor, SequenceFields, SequenceRange, pointer_names};
 pub use inspector::Inspector;
+pub use ledger::Gap;
 pub use mark::{Confirmation, Mark};
 pub use member::Side;
 pub use merge::{Merge, TakeoverContinuity, TakeoverTimes};

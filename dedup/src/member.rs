@@ -4,11 +4,15 @@
 
 use std::collections::VecDeque;
 
+use crate::hold_rules::Standing;
 use crate::joining::Joining;
-use crate::probation::{HeldFrame, Probation};
+
+use crate::evidence::FrameSample;
+use crate::probation::{HeldFrame, Probation, Trust};
+use crate::recurring::WrittenKinds;
 use crate::ring::Ring;
 use crate::slots::Slot;
-use crate::{Fingerprint, SubscriptionId};
+use crate::{Confirmation, Fingerprint, Mark, Shape, SubscriptionId};
 
 /// One of the two inputs of a stream. A side outlives the subscriptions that it has over time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -56,6 +60,44 @@ pub(crate) struct MergeInput<P> {
     pub(crate) probation: Option<Probation>,
     /// Unmatched frames that are held back, oldest first.
     pub(crate) held: VecDeque<HeldFrame<P>>,
+    /// Discarded frames that the other subscription should have delivered; see `merge::suspects`.
+    pub(crate) suspects: Vec<FrameSample>,
+    /// The subscription supplies marks. Otherwise they are presumed.
+    pub(crate) has_marks: bool,
+    pub(crate) subscribed: Option<Subscribed>,
+    /// The time of the latest `Alive` mark.
+    pub(crate) alive_ms: u64,
+    /// Without marks: the index and the time of the latest frame, until the ledger has been told.
+    pub(crate) presumed_alive: Option<(u64, u64)>,
+    /// Set while the subscription repeats a message that no other one confirms, so that it may be stuck.
+    pub(crate) unconfirmed_repeat: Option<UnconfirmedRepeat>,
+    /// Set while it is open whether the subscription omits messages or its connection has failed.
+    pub(crate) omission: Option<Omission>,
+    /// For a young subscription that follows a gap: the kinds that it has written.
+    pub(crate) first_kinds: Option<WrittenKinds>,
+}
+
+/// A subscription's `Subscribed` mark.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Subscribed {
+    pub(crate) at_ms: u64,
+    pub(crate) confirmation: Confirmation,
+}
+
+/// A subscription has delivered nothing since `since_ms`, soon after it was the only one from `from_ms` to `to_ms`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Omission {
+    pub(crate) since_ms: u64,
+    pub(crate) from_ms: u64,
+    pub(crate) to_ms: u64,
+}
+
+/// The first of a run of repeats.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct UnconfirmedRepeat {
+    pub(crate) index: u64,
+    pub(crate) at_ms: u64,
+    pub(crate) shape: Shape,
 }
 
 #[derive(Debug)]
@@ -82,7 +124,6 @@ pub(crate) struct EndedSubscription {
 
 impl<P> MergeInput<P> {
     pub(crate) fn new(id: SubscriptionId, stage: AlignmentState<P>, now_ms: u64) -> Self {
-        let (probation, held) = (None, VecDeque::new());
         Self {
             id,
             next_index: 1,
@@ -92,9 +133,82 @@ impl<P> MergeInput<P> {
             last: [None; 3],
             echoes: 0,
             stage,
-            probation,
-            held,
+            probation: None,
+            held: VecDeque::new(),
+            suspects: Vec::new(),
+            has_marks: false,
+            subscribed: Some(Subscribed { at_ms: now_ms, confirmation: Confirmation::SingleRequest }),
+            alive_ms: 0,
+            presumed_alive: None,
+            unconfirmed_repeat: None,
+            omission: None,
+            first_kinds: None,
         }
+    }
+
+    /// Sets whether the subscription supplies marks, before it has supplied any.
+    pub(crate) fn expect_marks(&mut self, has_marks: bool) {
+        self.has_marks = has_marks;
+        let presumed = Subscribed { at_ms: self.opened_ms, confirmation: Confirmation::SingleRequest };
+        self.subscribed = (!has_marks).then_some(presumed);
+    }
+
+    pub(crate) fn note_mark(&mut self, mark: Mark) {
+        self.has_marks = true;
+        match mark {
+            Mark::Subscribed { at_ms, confirmation } => {
+                self.subscribed.get_or_insert(Subscribed { at_ms, confirmation });
+            }
+            Mark::Alive { at_ms } => self.alive_ms = self.alive_ms.max(at_ms),
+        }
+    }
+
+    /// Returns when the subscription has taken effect at the latest; `None` while it is still subscribing.
+    pub(crate) fn ready_ms(&self) -> Option<u64> {
+        self.subscribed.map(|subscribed| subscribed.at_ms + subscribed.confirmation.allowance_ms())
+    }
+
+    /// Returns whether the subscription may lack some of its channels at this time.
+    #[inline]
+    pub(crate) fn is_subscribing(&self, at_ms: u64) -> bool {
+        self.subscribed.is_none_or(|subscribed| match subscribed.confirmation {
+            Confirmation::SingleRequest => false,
+            confirmation => at_ms < subscribed.at_ms + confirmation.allowance_ms(),
+        })
+    }
+
+    /// Returns whether a frame that arrives at this time may be part of the preamble.
+    #[inline]
+    pub(crate) fn is_young(&self, at_ms: u64, span_ms: u64) -> bool {
+        self.subscribed.is_none_or(|subscribed| at_ms < subscribed.at_ms.max(self.opened_ms) + span_ms)
+    }
+
+    /// Returns how far a frame that arrives at this time is trusted.
+    #[inline]
+    pub(crate) fn standing(&self, at_ms: u64, span_ms: u64) -> Standing {
+        match self.probation.as_ref().map(|probation| &probation.trust) {
+            Some(Trust::Assumed(_) | Trust::Differs) => Standing::Passive,
+            Some(Trust::Matched) if self.is_young(at_ms, span_ms) => Standing::InPreamble,
+            Some(Trust::Matched) | None => Standing::Trusted,
+        }
+    }
+
+    /// Returns the number of frames, from the first on, that are written, copies or discarded. An unconfirmed repeat
+    /// counts as undecided, because it may stand in for a message that is missing.
+    pub(crate) fn decided_frames(&self) -> u64 {
+        let undecided = [
+            self.joining().and_then(|joining| joining.samples().next()).map(|sample| sample.index),
+            self.held.front().map(|held| held.frame.index),
+            self.unconfirmed_repeat.map(|repeat| repeat.index),
+        ];
+        undecided.into_iter().flatten().min().unwrap_or(self.next_index) - 1
+    }
+
+    /// Takes the oldest held frame that has not been passed.
+    #[inline]
+    pub(crate) fn take_first_waiting(&mut self) -> Option<HeldFrame<P>> {
+        let position = self.held.iter().position(|held| !held.is_passed)?;
+        self.held.remove(position)
     }
 
     /// Records the next frame.

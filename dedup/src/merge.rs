@@ -1,19 +1,24 @@
 //! The owner's merge: turns two subscriptions into one stream of records, and produces the acks for the standby.
 //!
 //! The writer supplies frames and connection changes, takes batches and reports their commits; the relay carries the acks.
+//! `marks` feeds the ledger, which alone decides what is complete. The other modules only guess what to write:
 //! `joins` aligns a joining subscription, `switch` continues with one that cannot be aligned, `holding` holds back a possible
 //! preamble, `expiry` removes entries, `comparison` detects a side that is behind, `takeover` builds a merge from a retention,
 //! `delivery` joins feeds that replay or distribute their messages, `external` writes records from other sources, and `spill`
 //! evicts a backlog from memory. Nothing here blocks or does I/O.
 
+mod added;
 mod channels;
 mod comparison;
 mod delivery;
 mod expiry;
 mod external;
+mod frames;
 mod holding;
 mod joins;
+mod marks;
 mod spill;
+mod suspects;
 mod switch;
 mod takeover;
 mod trust;
@@ -21,21 +26,21 @@ mod trust;
 use std::collections::VecDeque;
 
 pub use self::takeover::{TakeoverContinuity, TakeoverTimes};
+use crate::acks::{PendingAcks, StandbyState};
 use crate::bug::MergeBug;
-use crate::evidence::FrameSample;
 use crate::history::History;
 use crate::joining::Joining;
-use crate::lag::{LagMonitor, MatchedCopy, Sampler};
-use crate::ledger::{AckLedger, StandbyState};
+use crate::lag::{LagMonitor, Sampler};
+use crate::ledger::{Gap, Ledger};
 use crate::member::{Aligned, AlignmentState, EndedSubscription, MergeInput, Side};
 use crate::queue::{BatchLimits, Queue};
-use crate::recurring::Recurring;
-use crate::ring::{Ring, RingFrame};
-use crate::slots::SlotSet;
-use crate::window::{ClaimedEntry, Window, WindowEntry};
+use crate::recurring::{Recurring, WrittenKinds};
+use crate::ring::Ring;
+
+use crate::window::Window;
 use crate::{
     DiscardReason, Fingerprint, Frame, FrameCounts, HeldBytes, Ignored, Inspector, MergeOptions, Notice, Observed,
-    Record, RecordId, Resolved, Shape, SubscriptionId, ToStandby,
+    Record, RecordId, Shape, SubscriptionId, ToStandby,
 };
 
 /// Maximum number of notices kept until the caller takes them; the oldest are dropped first.
@@ -56,7 +61,17 @@ pub struct Merge<P> {
     /// Empty unless the feed replays.
     history: History,
     queue: Queue<P>,
-    ledger: AckLedger,
+    acks: PendingAcks,
+    ledger: Ledger,
+    gaps: Vec<Gap>,
+    /// Indexed by [`Side::index`]: whether that side's subscriptions supply marks.
+    expects_marks: [bool; 2],
+    /// A takeover has left it in doubt which messages the topic holds up to this time.
+    doubt_until_ms: u64,
+    is_resubscribing: bool,
+    added: Option<added::AddedNames>,
+    guess_seed: Option<u64>,
+    written_kinds: WrittenKinds,
     watch: LagMonitor,
     inspector: Inspector<P>,
     /// The message kinds that belong to the live stream.
@@ -72,8 +87,6 @@ pub struct Merge<P> {
     is_first: bool,
     /// The stream's first subscription, if it started under this owner.
     first: Option<SubscriptionId>,
-    /// The end of coverage, where a gap would begin: when an aligned subscription last delivered, or the first one connected.
-    covered_until_ms: Option<u64>,
     /// Entries before this ordinal have been reported to the standby as expired.
     expired: u64,
     /// Each subscription's frame count when the newer of the two was announced.
@@ -95,7 +108,15 @@ impl<P> Merge<P> {
             options,
             now_ms: 0,
             queue: Queue::new(epoch),
-            ledger: AckLedger::default(),
+            acks: PendingAcks::default(),
+            ledger: Ledger::default(),
+            gaps: Vec::new(),
+            expects_marks: [false; 2],
+            doubt_until_ms: 0,
+            is_resubscribing: false,
+            added: None,
+            guess_seed: None,
+            written_kinds: WrittenKinds::UNKNOWN,
             inspector: Inspector::default(),
             kinds: Recurring::default(),
             counts: FrameCounts::default(),
@@ -106,7 +127,7 @@ impl<P> Merge<P> {
             standby_present: false,
             is_first: true,
             first: None,
-            covered_until_ms: None,
+
             expired: 0,
             met_at_frames: [0; 2],
             shortened_span: None,
@@ -184,7 +205,7 @@ impl<P> Merge<P> {
     fn forget_standby(&mut self) {
         self.supersede(Side::Standby);
         self.superseded.clear();
-        self.ledger = AckLedger::default();
+        self.acks = PendingAcks::default();
     }
 
     /// Merges a frame and returns the outcome.
@@ -254,9 +275,10 @@ impl<P> Merge<P> {
     /// Like [`Merge::committed`], for the records up to this sequence. The rest of the batch stays in flight.
     pub fn committed_up_to(&mut self, sequence: u64) {
         let Some(ordinals) = self.queue.commit(sequence) else { return };
+        self.update_ledger();
         if let Some(standing) = self.standby_state() {
             let unseen = ordinals.into_iter().filter_map(|ordinal| self.unseen_by_standby(ordinal)).collect();
-            self.ledger.ack(standing, self.queue.committed(), Some(unseen));
+            self.acks.ack(standing, self.queue.committed(), Some(unseen));
         }
         self.retire();
     }
@@ -267,8 +289,9 @@ impl<P> Merge<P> {
         self.settle();
         self.check_if_due();
         self.queue.commit_idle();
+        self.update_ledger();
         if let Some(standing) = self.standby_state() {
-            self.ledger.ack(standing, self.queue.committed(), None);
+            self.acks.ack(standing, self.queue.committed(), None);
         }
         self.retire();
     }
@@ -285,7 +308,7 @@ impl<P> Merge<P> {
 
     /// Takes the messages for the standby, to be sent in this order over one ordered channel.
     pub fn take_messages(&mut self) -> Vec<ToStandby> {
-        self.ledger.take_messages()
+        self.acks.take_messages()
     }
 
     /// Removes the oldest waiting record, for the overflow policy. Its sequence becomes a hole and its message a gap.
@@ -346,28 +369,46 @@ impl<P> Merge<P> {
             if let AlignmentState::Aligned(aligned) = &member.stage {
                 self.window.set_live(aligned.slot, member.live);
             }
+            self.ledger.set_closed(member.id, !member.live);
             self.update_active_sides(at_ms);
         } else if let Some(id) = subscription
             && self.superseded.iter().all(|(known, _)| *known != id)
         {
             self.supersede(side);
-            let stage = self.first_stage(id);
-            self.members[side.index()] = Some(MergeInput::new(id, stage, self.now_ms));
+            self.add_member(side, id);
             self.update_active_sides(self.now_ms);
             self.met_at_frames = Side::BOTH.map(|side| self.frames_of(side));
         }
         self.settle_held(side, false);
         self.watch.forget(side);
+        self.update_ledger();
         self.settle();
     }
 
-    fn first_stage(&mut self, id: SubscriptionId) -> AlignmentState<P> {
-        if !std::mem::take(&mut self.is_first) {
-            return AlignmentState::Joining(Joining::new(&self.options, self.now_ms));
+    /// Adds a new subscription. The stream's first one is aligned by definition, and begins the stream unless an earlier
+    /// owner has.
+    fn add_member(&mut self, side: Side, id: SubscriptionId) {
+        let is_first = std::mem::take(&mut self.is_first);
+        let stage = if is_first {
+            let slot = self.window.open_slot(self.now_ms);
+            AlignmentState::Aligned(Aligned { slot, ring: Ring::new(&self.options), redundant_from: 0 })
+        } else {
+            AlignmentState::Joining(Joining::new(&self.options, self.now_ms))
+        };
+        let mut member = MergeInput::new(id, stage, self.now_ms);
+        member.expect_marks(self.expects_marks[side.index()]);
+        self.members[side.index()] = Some(member);
+        self.open_claim(side);
+        if self.doubt_until_ms > 0 {
+            self.ledger.discarded(id, self.doubt_until_ms);
         }
-        (self.first, self.covered_until_ms) = (Some(id), Some(self.now_ms));
-        let slot = self.window.open_slot(self.now_ms);
-        AlignmentState::Aligned(Aligned { slot, ring: Ring::new(&self.options), redundant_from: 0 })
+        if is_first {
+            self.first = Some(id);
+            self.written_kinds = WrittenKinds::NONE;
+            if !self.ledger.has_begun() {
+                self.ledger.link(id, self.now_ms);
+            }
+        }
     }
 
     /// Ends a side's subscription permanently. Its ring is kept as the fallback reference for a joining subscription.
@@ -380,10 +421,8 @@ impl<P> Merge<P> {
             self.switch_to(side);
         }
         self.settle_held(side, true);
-        if let Some(since_ms) = self.watch.behind_and_solo_since_ms(side) {
-            // This side was missing messages, so coverage ends there, and the next unaligned switch reports a gap from there.
-            self.covered_until_ms = self.covered_until_ms.map(|last_ms| last_ms.min(since_ms));
-        }
+        self.settle_suspects(side, true);
+        self.update_ledger();
         let Some(MergeInput { id, next_index, last_frame_ms, stage, .. }) = self.members[side.index()].take() else {
             return;
         };
@@ -399,11 +438,13 @@ impl<P> Merge<P> {
                 self.keep_ended(EndedSubscription { aligned, last_frame_ms });
             }
             AlignmentState::Joining(joining) => {
-                for (_, frame) in joining.into_frames() {
-                    self.discard(side, &frame, DiscardReason::Passive);
+                for (sample, frame) in joining.into_frames() {
+                    self.discard(side, &frame, sample.at_ms, DiscardReason::Passive);
                 }
             }
         }
+        self.ledger.remove(id);
+        self.update_ledger();
         self.update_active_sides(last_frame_ms);
     }
 
@@ -424,139 +465,6 @@ impl<P> Merge<P> {
         }
     }
 
-    fn content_of(&self, frame: &Frame<P>) -> u64 {
-        if self.options.has(MergeBug::NumberIsIdentity) {
-            0
-        } else {
-            self.inspector.content_of(frame, self.options.distinct)
-        }
-    }
-
-    /// Matches the frame of an aligned subscription with an entry.
-    #[inline]
-    fn claim(&mut self, side: Side, frame: &Frame<P>) -> Option<ClaimedEntry> {
-        let slot = self.aligned_mut(side)?.slot;
-        let content = self.content_of(frame);
-        if self.options.has(MergeBug::DedupOff) {
-            None
-        } else {
-            self.window.claim(slot, frame.fingerprint, content, self.now_ms)
-        }
-    }
-
-    /// Processes a subscription's next frame, which arrived at `at_ms`.
-    #[inline]
-    fn process(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
-        if self.joining(side).is_some() {
-            return self.buffer(side, frame, at_ms);
-        }
-        if let Some(sighting) = self.claim(side, &frame) {
-            if sighting.is_unique && !sighting.again {
-                self.pass_held(side, &frame);
-            }
-            self.duplicate(side, &frame, sighting, at_ms);
-            return Observed::Duplicate;
-        }
-        if self.confirm_held(side, &frame) {
-            return self.process(side, frame, at_ms);
-        }
-        let Some(frame) = self.hold(side, frame, at_ms) else { return Observed::Joining };
-        self.write_waiting(side);
-        self.write(side, frame, at_ms);
-        Observed::Fresh
-    }
-
-    /// Buffers the frame of a joining subscription. If the buffer is full, drops the oldest frames when a reference
-    /// delivers them too, and otherwise switches to the joining subscription.
-    #[cold]
-    #[inline(never)]
-    fn buffer(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Observed {
-        while self.joining(side).is_some_and(|joining| !joining.has_capacity(frame.bytes)) {
-            if !self.has_reference(side) && !self.may_evict_replay(side) {
-                self.switch_to(side);
-                return self.process(side, frame, at_ms);
-            }
-            if let Some(oldest) = self.joining_mut(side).and_then(Joining::evict) {
-                self.discard(side, &oldest, DiscardReason::Passive);
-            }
-        }
-        let (content, shape) = (self.content_of(&frame), (self.inspector.shape)(&frame.payload));
-        let sample = FrameSample { fingerprint: frame.fingerprint, content, index: frame.index, at_ms, shape };
-        self.joining_mut(side).into_iter().zip([frame]).for_each(|(joining, frame)| joining.push(sample, frame));
-        self.follow_replay(side, at_ms);
-        Observed::Joining
-    }
-
-    /// Queues the frame of an aligned subscription as a new record.
-    #[inline]
-    fn write(&mut self, side: Side, frame: Frame<P>, at_ms: u64) {
-        let Some(slot) = self.aligned_mut(side).map(|aligned| aligned.slot) else { return };
-        let mut entry = WindowEntry::new(frame.fingerprint, self.queue.next_record(), self.now_ms, SlotSet::of(slot));
-        entry.content = self.content_of(&frame);
-        if self.sampler.picks(frame.fingerprint.as_u128() as u64, self.now_ms) {
-            entry.shape = (self.inspector.shape)(&frame.payload);
-            self.kinds.note(entry.shape, at_ms);
-        }
-        let ordinal = self.window.append(slot, entry);
-        self.delivered(side, &frame, Some(ordinal), entry.record, at_ms);
-        self.note_written(frame.fingerprint);
-        self.queue.push(frame, ordinal);
-        self.counts.accepted += 1;
-        if let Some(held) = self.take_held_copy(side.other(), &entry) {
-            self.release(side.other(), held.frame, held.at_ms);
-        }
-    }
-
-    #[inline]
-    fn duplicate(&mut self, side: Side, frame: &Frame<P>, sighting: ClaimedEntry, at_ms: u64) {
-        let ClaimedEntry { ordinal, record, created_at_ms, shape, again, .. } = sighting;
-        self.counts.duplicate[side.index()] += 1;
-        self.delivered(side, frame, (!again).then_some(ordinal), record, at_ms);
-        if !again {
-            let next = self.window.next_ordinal();
-            self.watch.matched(MatchedCopy { side, ordinal, next, created_at_ms, at_ms, shape });
-        }
-    }
-
-    /// Notes that a frame belongs to a record. `ordinal` is that of its entry, unless the subscription has delivered it before.
-    #[inline]
-    fn delivered(&mut self, side: Side, frame: &Frame<P>, ordinal: Option<u64>, record: RecordId, at_ms: u64) {
-        let Frame { subscription, index, fingerprint, .. } = *frame;
-        // A subscription that is behind does not extend coverage.
-        if !self.watch.is_behind(side) {
-            self.covered_until_ms = self.covered_until_ms.max(Some(at_ms));
-        }
-        if let Some((aligned, ordinal)) = self.aligned_mut(side).zip(ordinal) {
-            aligned.ring.push(RingFrame { fingerprint, ordinal, index, at_ms });
-        }
-        if side == Side::Standby {
-            self.resolve_with_record(Resolved { subscription, index, record });
-        }
-    }
-
-    /// Rule 5: a frame that is neither written nor a duplicate is counted by reason.
-    fn discard(&mut self, side: Side, frame: &Frame<P>, reason: DiscardReason) {
-        self.counts.discarded[reason as usize] += 1;
-        if side == Side::Standby {
-            self.resolve_after_all(frame.subscription, frame.index);
-        }
-    }
-
-    /// Resolves the frame when its record is committed.
-    fn resolve_with_record(&mut self, resolved: Resolved) {
-        if self.queue.is_committed(resolved.record) || self.options.has(MergeBug::ReleaseBeforeCommit) {
-            self.ledger.resolve(resolved);
-        } else {
-            self.ledger.resolve_after(resolved.record.sequence, resolved);
-        }
-    }
-
-    /// Resolves a frame whose record is unknown when all records assigned so far are committed.
-    fn resolve_after_all(&mut self, subscription: SubscriptionId, index: u64) {
-        let resolved = Resolved { subscription, index, record: RecordId::UNKNOWN };
-        self.ledger.resolve_after(self.queue.assigned(), resolved);
-    }
-
     /// Returns whether both sides are aligned, but too few copies have arrived to measure the skew and so detect silence.
     pub(in crate::merge) fn is_unmeasured(&self) -> bool {
         self.aligned_slots().is_some() && self.watch.is_unmeasured()
@@ -570,7 +478,7 @@ impl<P> Merge<P> {
         let is_whole = !self.is_unmeasured()
             && !self.watch.is_behind(Side::Standby)
             && !self.subscriptions_differ()
-            && !self.is_resuming(member);
+            && self.can_continue(Side::Standby);
         let is_covered = aligned.is_some_and(is_covered);
         let (subscription, redundant) = (member.id, is_covered && is_whole);
         Some(StandbyState { subscription, aligned: aligned.is_some(), whole: is_covered, redundant })

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use crate::evidence::{ASSUMED_SKEW_MS, FrameSample, Resume, SamplePair, continuation, resume};
+use crate::evidence::{FrameSample, Resume, SamplePair, continuation, resume};
 use crate::fingerprint::BuildFoldingHasher;
+use crate::ledger::SKEW_MS;
 use crate::{Distinct, Fingerprint, Frame, RecordId, Shape, TailRecord};
 
 /// The tail has no receive times. Its last records, this many more than there are frames, get the time of the topic's end.
@@ -28,8 +29,14 @@ pub(crate) fn overlap<P>(
     distinct: Distinct,
     received_ms: impl Fn(&P) -> u64,
 ) -> Overlap {
-    let sample =
-        |fingerprint, index, at_ms| FrameSample { fingerprint, content: 0, index, at_ms, shape: Shape::UNKNOWN };
+    let sample = |fingerprint, index, at_ms| FrameSample {
+        fingerprint,
+        content: 0,
+        index,
+        at_ms,
+        sent_after_ms: 0,
+        shape: Shape::UNKNOWN,
+    };
     let written_ms = written_ms.saturating_add(LONG_AGO_MS);
     let at_ms = |frame: &Frame<P>| received_ms(&frame.payload).saturating_add(LONG_AGO_MS);
     let joiner: Vec<FrameSample> =
@@ -38,14 +45,14 @@ pub(crate) fn overlap<P>(
     // The tail has no content hashes, so an older sequence number may be from before a counter reset.
     let is_numbered = |record: &TailRecord| distinct.is_numbered(record.fingerprint);
     let (tail, near, span_ms, distinct) = match distinct {
-        Distinct::Numbered => (&tail[near..], 0, 2 * ASSUMED_SKEW_MS, Distinct::None),
+        Distinct::Numbered => (&tail[near..], 0, 2 * SKEW_MS, Distinct::None),
         other => (tail, near, u64::MAX, other),
     };
     let date = |(position, record): (usize, &TailRecord)| {
         sample(record.fingerprint, record.index, if position < near { 0 } else { written_ms })
     };
     let topic: Vec<FrameSample> = tail.iter().enumerate().map(date).collect();
-    let is_concurrent = joiner.first().is_some_and(|first| first.at_ms <= written_ms + ASSUMED_SKEW_MS);
+    let is_concurrent = joiner.first().is_some_and(|first| first.at_ms <= written_ms + SKEW_MS);
     let pair = SamplePair::new(&joiner, &topic, distinct, span_ms, is_concurrent);
     let mut positions = 0..;
     // For the same reason, a match of numbers counts only if it reaches the newest one.
@@ -53,7 +60,7 @@ pub(crate) fn overlap<P>(
         frames.retain(|_, _| positions.next() >= Some(cut.joiner));
         return Overlap::Aligned(tail[cut.ring..].iter().map(|record| record.id).collect());
     }
-    let found = resume(&pair, written_ms, ASSUMED_SKEW_MS);
+    let found = resume(&pair, written_ms, SKEW_MS);
     let known: HashSet<Fingerprint, BuildFoldingHasher> = tail.iter().map(|record| record.fingerprint).collect();
     frames.retain(|_, frame| {
         let position = positions.next().unwrap_or(usize::MAX);

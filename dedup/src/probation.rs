@@ -87,6 +87,14 @@ impl Probation {
     pub(crate) fn new(trust: Trust, now_ms: u64) -> Self {
         Self { trust, kinds: Recurring::default(), differed_ms: now_ms }
     }
+
+    /// Notes that a held frame of this kind, which arrived at this time, has been discarded.
+    pub(crate) fn discarded(&mut self, shape: Shape, at_ms: u64) {
+        self.differed_ms = at_ms;
+        if let Trust::Assumed(balance) = &mut self.trust {
+            balance.discarded(shape);
+        }
+    }
 }
 
 /// A frame that matched no entry, and waits for the other subscription to deliver it.

@@ -1,6 +1,6 @@
 //! Tracks the kinds of messages that recur, to distinguish the live stream from a preamble.
 
-use crate::Shape;
+use crate::{Fingerprint, Shape};
 
 /// Maximum number of kinds tracked; the least recently seen is evicted.
 const KINDS_MAX: usize = 128;
@@ -16,6 +16,11 @@ struct KindStats {
     messages: u32,
     first_ms: u64,
     last_ms: u64,
+    /// The first payload of this kind that was written, and whether another one has followed.
+    payload: Option<Fingerprint>,
+    is_varied: bool,
+    /// Two subscriptions have delivered the same message of this kind after both had taken effect.
+    is_data: bool,
 }
 
 impl KindStats {
@@ -33,7 +38,15 @@ pub(crate) struct Recurring {
 
 impl Recurring {
     pub(crate) fn note(&mut self, shape: Shape, at_ms: u64) {
-        let new = KindStats { shape, messages: 1, first_ms: at_ms, last_ms: at_ms };
+        let new = KindStats {
+            shape,
+            messages: 1,
+            first_ms: at_ms,
+            last_ms: at_ms,
+            payload: None,
+            is_varied: false,
+            is_data: false,
+        };
         self.novel = self.novel << 1 | 1;
         if let Some(kind) = self.kinds.iter_mut().find(|kind| kind.shape == shape) {
             self.novel &= !1;
@@ -43,6 +56,29 @@ impl Recurring {
         } else if let Some(oldest) = self.kinds.iter_mut().min_by_key(|kind| kind.last_ms) {
             *oldest = new;
         }
+    }
+
+    /// Notes the payload of a message whose kind has just been noted.
+    pub(crate) fn note_payload(&mut self, shape: Shape, fingerprint: Fingerprint) {
+        if let Some(kind) = self.kinds.iter_mut().find(|kind| kind.shape == shape) {
+            kind.is_varied |= *kind.payload.get_or_insert(fingerprint) != fingerprint;
+        }
+    }
+
+    pub(crate) fn note_data(&mut self, shape: Shape) {
+        if let Some(kind) = self.kinds.iter_mut().find(|kind| kind.shape == shape) {
+            kind.is_data = true;
+        }
+    }
+
+    /// Returns whether this kind is known to be data that every connection gets. Equal preambles do not show that.
+    pub(crate) fn is_data(&self, shape: Shape) -> bool {
+        self.kinds.iter().any(|kind| kind.shape == shape && kind.is_data && kind.is_varied && kind.recurs())
+    }
+
+    /// Returns whether this kind has had only one payload, as a heartbeat does.
+    pub(crate) fn is_constant(&self, shape: Shape) -> bool {
+        self.kinds.iter().any(|kind| kind.shape == shape && !kind.is_varied)
     }
 
     /// Returns whether a kind is part of the live stream. An unknown shape is, and so is every message of a feed without kinds.
@@ -59,5 +95,24 @@ impl Recurring {
     /// Forgets the kinds that do not recur. Called for each new connection, so that reconnects do not make a preamble recur.
     pub(crate) fn retain_recurring(&mut self) {
         self.kinds.retain(KindStats::recurs);
+    }
+}
+
+/// The kinds that a stream has written since its first subscription, as a Bloom filter. A frame of any other kind cannot
+/// be the second copy of a preamble.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct WrittenKinds(u128);
+
+impl WrittenKinds {
+    pub(crate) const NONE: Self = Self(0);
+    /// For a stream that an earlier owner has written.
+    pub(crate) const UNKNOWN: Self = Self(u128::MAX);
+
+    pub(crate) fn note(&mut self, shape: Shape) {
+        self.0 |= shape.bit();
+    }
+
+    pub(crate) fn lacks(self, shape: Shape) -> bool {
+        shape != Shape::UNKNOWN && self.0 & shape.bit() == 0
     }
 }

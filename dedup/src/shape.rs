@@ -37,6 +37,11 @@ impl Shape {
         }
         Self((xxh3_64(&words.to_le_bytes()) as u32).max(1))
     }
+
+    /// Returns one of 128 bits, for a set of shapes.
+    pub(crate) fn bit(self) -> u128 {
+        1 << (self.0 % u128::BITS)
+    }
 }
 
 #[derive(Clone, Copy)]

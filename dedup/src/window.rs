@@ -41,8 +41,13 @@ impl WindowEntry {
 /// A subscription's progress, measured in entry creation time.
 #[derive(Debug, Clone, Copy, Default)]
 struct SlotProgress {
+    /// The subscription has delivered all that it will of the entries from a span before this time.
     at_ms: u64,
+    /// The subscription has been read up to this time. That suffices to expire the entries that it has seen.
+    read_ms: u64,
     last_frame_ms: u64,
+    /// No earlier entry can match a frame of the subscription for the first time.
+    first_open: u64,
 }
 
 /// The result of [`Window::claim`]. `ordinal` is the entry's permanent number.
@@ -103,7 +108,7 @@ impl Window {
         }
         self.taken = self.taken.with(slot);
         self.live = self.live.with(slot);
-        self.progress[slot.index()] = SlotProgress { at_ms: from_ms, last_frame_ms: from_ms };
+        self.progress[slot.index()] = SlotProgress { at_ms: from_ms, last_frame_ms: from_ms, ..Default::default() };
         slot
     }
 
@@ -128,10 +133,29 @@ impl Window {
         self.stale = self.stale.without(slot);
     }
 
-    /// Rule 1: the slot's subscription has been read up to this time, so entries expire for it even if it delivers nothing.
-    pub(crate) fn advance(&mut self, slot: Slot, at_ms: u64) {
+    /// Expires entries for a subscription even if it delivers nothing. It has been read up to `read_ms`, but it may still
+    /// deliver whatever the server sent after `alive_ms`.
+    pub(crate) fn advance(&mut self, slot: Slot, read_ms: u64, alive_ms: u64) {
         let progress = &mut self.progress[slot.index()];
-        progress.at_ms = progress.at_ms.max(at_ms);
+        progress.at_ms = progress.at_ms.max(read_ms.min(alive_ms));
+        progress.read_ms = progress.read_ms.max(read_ms);
+    }
+
+    /// Returns when the oldest entry that the slot has not seen expires, provided that its subscription is alive then.
+    pub(crate) fn expiry_ms(&mut self, slot: Slot) -> Option<u64> {
+        let oldest_ms = self.oldest_ms(slot);
+        let mut ordinal = self.progress[slot.index()].first_open.max(self.base);
+        while self.get(ordinal).is_some_and(|entry| entry.seen.contains(slot) || entry.created_at_ms < oldest_ms) {
+            ordinal += 1;
+        }
+        self.progress[slot.index()].first_open = ordinal;
+        self.get(ordinal).map(|entry| entry.created_at_ms.saturating_add(self.span_ms + 1))
+    }
+
+    /// Returns the time that decides whether an entry has expired for the slot.
+    fn horizon_ms(&self, slot: Slot, is_seen: bool) -> u64 {
+        let progress = &self.progress[slot.index()];
+        if is_seen { progress.at_ms.max(progress.read_ms) } else { progress.at_ms }
     }
 
     /// Returns the creation time before which entries match no frame of the slot.
@@ -144,11 +168,13 @@ impl Window {
     /// `content` is `None` if the payload is not available; a sequence number alone does not prove a resend.
     #[inline]
     pub(crate) fn find(&mut self, slot: Slot, fingerprint: Fingerprint, content: Option<u64>) -> Option<(u64, bool)> {
-        let (base, entries, oldest_ms) = (self.base, &self.entries, self.oldest_ms(slot));
+        let oldest_ms = [false, true].map(|is_seen| self.horizon_ms(slot, is_seen).saturating_sub(self.span_ms));
+        let (base, entries) = (self.base, &self.entries);
         let entry = |ordinal: u64| &entries[(ordinal - base) as usize];
         let chain = self.chains.get_mut(&fingerprint)?;
         let is_open = |ordinal: u64, is_seen: bool| {
-            entry(ordinal).seen.contains(slot) == is_seen && entry(ordinal).created_at_ms >= oldest_ms
+            entry(ordinal).seen.contains(slot) == is_seen
+                && entry(ordinal).created_at_ms >= oldest_ms[usize::from(is_seen)]
         };
         let is_sent_again = |ordinal: &u64| is_open(*ordinal, true) && Some(entry(*ordinal).content) == content;
         let again =
@@ -174,7 +200,8 @@ impl Window {
             entry.content = content;
         }
         let progress = &mut self.progress[slot.index()];
-        *progress = SlotProgress { at_ms: progress.at_ms.max(entry.created_at_ms), last_frame_ms: now_ms };
+        progress.at_ms = progress.at_ms.max(entry.created_at_ms);
+        progress.last_frame_ms = now_ms;
         let WindowEntry { record, created_at_ms, shape, .. } = *entry;
         Some(ClaimedEntry { ordinal, record, created_at_ms, shape, is_unique, again })
     }
@@ -213,8 +240,8 @@ impl Window {
     pub(crate) fn append(&mut self, slot: Slot, entry: WindowEntry) -> u64 {
         let (progress, now_ms) = (&mut self.progress[slot.index()], entry.created_at_ms);
         let step_ms = now_ms.saturating_sub(progress.last_frame_ms).min(self.span_ms / STEP_SHARE);
-        *progress =
-            SlotProgress { at_ms: progress.at_ms.max(now_ms.min(progress.at_ms + step_ms)), last_frame_ms: now_ms };
+        progress.at_ms = progress.at_ms.max(now_ms.min(progress.at_ms + step_ms));
+        progress.last_frame_ms = now_ms;
         self.insert(entry)
     }
 
@@ -277,7 +304,7 @@ impl Window {
             return is_past(now_ms);
         }
         let needed = if self.distinct.holds_for(entry.fingerprint) { self.live } else { missing };
-        needed.iter().all(|slot| is_past(self.progress[slot.index()].at_ms))
+        needed.iter().all(|slot| is_past(self.horizon_ms(slot, entry.seen.contains(slot))))
     }
 
     pub(crate) fn forget_front(&mut self) {

@@ -40,10 +40,6 @@ impl SoloPeriods {
         self.since_ms = self.since_ms.map(|since_ms| since_ms.min(at_ms));
     }
 
-    pub(crate) fn since_ms(&self) -> Option<u64> {
-        self.since_ms
-    }
-
     /// Notes that the side lacks none of the messages up to `through_ms`.
     pub(crate) fn proven(&mut self, through_ms: u64) {
         self.past.take_if(|(_, to_ms)| through_ms >= to_ms.saturating_add(PROVEN_AFTER_MS));

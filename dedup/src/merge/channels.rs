@@ -6,8 +6,10 @@ use std::collections::{HashMap, HashSet};
 use super::Merge;
 use super::joins::{Alignment, ReferenceComparison, ReferenceSource};
 use crate::alignment::{CleanCut, EQUAL_FRAMES_MIN, LackingCut, find_cut_of_lacking};
-use crate::evidence::{ASSUMED_SKEW_MS, FrameSample, RUN_MS_MIN};
+use crate::distinct_cut::cut_of_distinct;
+use crate::evidence::{FrameSample, RUN_MS_MIN};
 use crate::fingerprint::BuildFoldingHasher;
+use crate::ledger::SKEW_MS;
 use crate::probation::Trust;
 use crate::recurring::Recurring;
 use crate::{Fingerprint, Side};
@@ -18,9 +20,23 @@ const NAME_BYTES_MAX: usize = 256;
 type Fingerprints = HashSet<Fingerprint, BuildFoldingHasher>;
 
 impl<P> Merge<P> {
+    /// Aligns subscriptions that have no clean cut: one lacks a channel, or they deliver their channels in different orders.
+    pub(super) fn find_unordered_cut(&mut self, side: Side) -> Option<Alignment> {
+        self.find_lacking_cut(side).or_else(|| {
+            let with = self.compare_with(side, ReferenceSource::Other)?;
+            let cut = cut_of_distinct(&with.joiner, &with.reference, self.options.span_ms)?;
+            // Equal bytes are proof enough here, so every entry that the earlier frames do not match stays open.
+            let earlier: Fingerprints = with.joiner[..cut.joiner].iter().map(|sample| sample.fingerprint).collect();
+            let mut alignment = with.at(CleanCut { ring: with.reference.len(), ..cut });
+            let open = with.frames().skip(cut.ring).filter(|past| !earlier.contains(&past.fingerprint));
+            alignment.open.extend(open.map(|past| past.ordinal));
+            Some(alignment)
+        })
+    }
+
     /// Aligns on the common messages. In a backlog, or behind a process that was frozen, the missing messages may only be late, so
     /// the difference has to last.
-    pub(super) fn find_lacking_cut(&mut self, side: Side) -> Option<Alignment> {
+    fn find_lacking_cut(&mut self, side: Side) -> Option<Alignment> {
         let with = self.compare_with(side, ReferenceSource::Other)?;
         let [joiner, ring]: [Vec<_>; 2] =
             [&with.joiner, &with.reference].map(|list| list.iter().map(|s| s.fingerprint).collect());
@@ -30,7 +46,7 @@ impl<P> Merge<P> {
             frames >= EQUAL_FRAMES_MIN && at_ms(last) >= at_ms(first) + RUN_MS_MIN
         };
         let is_steady = |anchor: CleanCut, last: CleanCut| {
-            lag_ms(anchor).abs_diff(lag_ms(last)) <= ASSUMED_SKEW_MS
+            lag_ms(anchor).abs_diff(lag_ms(last)) <= SKEW_MS
                 && !with.joiner[anchor.joiner].may_share_preamble(&with.reference[anchor.ring])
         };
         let found = find_cut_of_lacking(&joiner, &ring, self.options.interleave_frames_max, lasts, is_steady);

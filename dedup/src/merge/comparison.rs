@@ -5,7 +5,8 @@
 
 use super::Merge;
 use crate::lag::{Behind, ComparedEntry, LagChange, LagMonitor, SideProgress};
-use crate::member::{AlignmentState, MergeInput, Side};
+use crate::ledger::SKEW_MS;
+use crate::member::{AlignmentState, MergeInput, Omission, Side};
 use crate::slots::Slot;
 use crate::window::WindowEntry;
 use crate::{Distinct, MergeStatus, Notice, Shape, UnmatchedMessage};
@@ -46,9 +47,9 @@ impl<P> Merge<P> {
     /// Returns a summary of the current state.
     pub fn status(&self) -> MergeStatus {
         let live = |side: Side| self.members[side.index()].as_ref().filter(|member| member.live);
-        let is_aligned = |side: Side| live(side).is_some_and(MergeInput::is_live_and_aligned);
+
         let joining_since = |side: Side| live(side).and_then(MergeInput::joining).map(|joining| joining.since_ms);
-        let (own_aligned, standby_aligned) = (is_aligned(Side::Own), is_aligned(Side::Standby));
+        let (own_aligned, standby_aligned) = (self.can_continue(Side::Own), self.can_continue(Side::Standby));
         let redundant = self.standby_state().is_some_and(|standing| standing.redundant);
         let [own_frames, standby_frames] =
             Side::BOTH.map(|side| self.frames_of(side).saturating_sub(self.met_at_frames[side.index()]));
@@ -73,7 +74,7 @@ impl<P> Merge<P> {
             span_cut_to_ms: self.span_cut_to_ms(),
             entries: self.window.len(),
             joining_frames: self.members.iter().flatten().filter_map(MergeInput::joining).map(|j| j.len()).sum(),
-            unacked_frames: self.ledger.unacked_frames(),
+            unacked_frames: self.acks.unacked_frames(),
             ready_records,
             in_flight_records,
         }
@@ -121,6 +122,7 @@ impl<P> Merge<P> {
                 if is_on_probation
                     && let Some(side) = self.test_assumption(&entry, slots.map(|slot| !entry.seen.contains(slot)))
                 {
+                    self.distrust(side, entry.created_at_ms);
                     self.unalign(side, false);
                     self.end_probation(side.other());
                     self.update_active_sides(entry.created_at_ms);
@@ -131,19 +133,25 @@ impl<P> Merge<P> {
         self.review_differences();
         let delivered = Side::BOTH.map(|side| {
             let member = self.members[side.index()].as_ref().filter(|member| member.live && !self.is_distributed())?;
-            Some(SideProgress { is_aligned: member.aligned().is_some(), frames: member.next_index - 1 })
+            // A subscription that is still subscribing lacks channels, and is not behind.
+            let progress = SideProgress { is_aligned: member.aligned().is_some(), frames: member.next_index - 1 };
+            (progress.is_aligned || !member.is_subscribing(self.now_ms)).then_some(progress)
         });
         for change in self.watch.check(delivered, self.now_ms) {
             self.report_change(change);
         }
+        if self.guess(400) == Some(0) && self.aligned_slots().is_some() {
+            let side = if self.guess(2) == Some(0) { Side::Own } else { Side::Standby };
+            self.found_behind(side, Behind { since_ms: self.now_ms, lacks: 1 });
+        }
+        self.update_ledger();
         self.expire();
         // Do not wait for a slow commit: the standby must learn of state changes, and must release repeats of written
         // records, whose originals it would have forgotten after a long backlog.
-        let has_repeats = self.options.distinct != Distinct::None && self.ledger.has_resolved();
-        if let Some(standing) =
-            self.standby_state().filter(|standing| has_repeats || self.ledger.has_changed(*standing))
+        let has_repeats = self.options.distinct != Distinct::None && self.acks.has_resolved();
+        if let Some(standing) = self.standby_state().filter(|standing| has_repeats || self.acks.has_changed(*standing))
         {
-            self.ledger.ack(standing, self.queue.committed(), None);
+            self.acks.ack(standing, self.queue.committed(), None);
         }
     }
 
@@ -183,13 +191,28 @@ impl<P> Merge<P> {
                 }
                 Notice::CaughtUp { subscription, side, lasted_ms: lasted_ms(behind.since_ms) }
             }
-            LagChange::Unproven(_, from_ms, to_ms) => Notice::Unproven { subscription, side, from_ms, to_ms },
+            LagChange::Unproven(_, from_ms, to_ms) => {
+                let since_ms = self.watch.behind_since_ms(side).unwrap_or(0);
+                if member.has_marks && self.watch.has_run(side) && member.last_frame_ms <= since_ms + SKEW_MS {
+                    member.omission = Some(Omission { since_ms, from_ms, to_ms });
+                    return self.settle_omission(side);
+                }
+                Notice::Unproven { subscription, side, from_ms, to_ms }
+            }
             LagChange::Differs(_, lacks) => {
                 Notice::FeedsDiffer { subscription, unmatched: lacks.messages, messages: lacks.of }
             }
             LagChange::Agrees { since_ms, .. } => Notice::FeedsAgree { subscription, lasted_ms: lasted_ms(since_ms) },
         };
         self.notify(notice);
+        match change {
+            LagChange::Behind(_, behind) => self.distrust(side, behind.since_ms),
+            LagChange::CaughtUp(..) => {
+                self.ledger.trust_again(subscription, self.now_ms);
+                self.presume_continuity(side);
+            }
+            LagChange::Unproven(..) | LagChange::Differs(..) | LagChange::Agrees { .. } => {}
+        }
     }
 
     /// Records that the full window is dropping its front entry before the span has elapsed.

@@ -123,17 +123,26 @@ impl<P> Merge<P> {
         let Some((subscription, _, joining)) = self.assign_slot(side, slot, self.window.next_ordinal()) else { return };
         self.notify(Notice::Aligned { subscription, after_frames: joining.received() });
         self.update_active_sides(self.now_ms);
-        self.covered_until_ms = self.covered_until_ms.or(Some(self.now_ms));
+
         self.watch.reset_skew(is_beside.then_some(0), self.now_ms);
         let mut frames = joining.into_frames();
         let cut = frames.iter().rposition(|(_, frame)| self.is_replayed_frame(frame)).map_or(0, |last| last + 1);
+        // The subscription resumes from a record of the topic, so none of its frames before that record is missing there.
         for (_, frame) in frames.drain(..cut) {
-            self.discard(side, &frame, DiscardReason::Preamble);
+            self.skip_replayed(side, &frame);
         }
+        self.ledger.link(subscription, self.now_ms);
         let follows = is_beside && !self.is_distributed();
         if let Some(member) = self.members[side.index()].as_mut().filter(|_| follows) {
             member.probation = Some(Probation::new(Trust::Matched, self.now_ms));
         }
         self.replay(side, frames);
+    }
+
+    fn skip_replayed(&mut self, side: Side, frame: &Frame<P>) {
+        self.counts.discarded[DiscardReason::Preamble as usize] += 1;
+        if side == Side::Standby {
+            self.resolve_after_all(frame.subscription, frame.index);
+        }
     }
 }

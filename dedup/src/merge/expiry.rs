@@ -6,13 +6,14 @@ use crate::slots::SlotSet;
 use crate::{Resolved, SubscriptionId};
 
 impl<P> Merge<P> {
-    /// Moves each subscription's horizon with the time for which it has been read. One that is behind may still deliver a backlog.
+    /// Moves each subscription's horizon as far as it is known to be alive. One that is behind may still deliver a backlog.
     pub(super) fn expire(&mut self) {
         let span_ms = self.options.span_ms;
         for side in Side::BOTH.into_iter().filter(|side| !self.watch.is_behind(*side)) {
-            let aligned = self.members[side.index()].as_ref().and_then(MergeInput::aligned);
-            if let Some((aligned, read_ms)) = aligned.zip(self.watch.read_ms(side, span_ms)) {
-                self.window.advance(aligned.slot, read_ms);
+            let Some(member) = &self.members[side.index()] else { continue };
+            let alive_ms = if member.has_marks { member.alive_ms } else { u64::MAX };
+            if let Some((aligned, read_ms)) = member.aligned().zip(self.watch.read_ms(side, span_ms)) {
+                self.window.advance(aligned.slot, read_ms, alive_ms);
             }
         }
         let standby = self.members[Side::Standby.index()].as_ref().and_then(MergeInput::aligned);
@@ -35,7 +36,7 @@ impl<P> Merge<P> {
         if let Some(((subscription, slot), entry)) = standby.zip(self.window.get(ordinal))
             && self.window.is_unknown_to(slot, entry)
         {
-            self.ledger.resolve(Resolved { subscription, index: 0, record: entry.record });
+            self.acks.resolve(Resolved { subscription, index: 0, record: entry.record });
         }
         self.expired = self.expired.max(ordinal + 1);
     }

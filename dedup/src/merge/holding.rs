@@ -1,21 +1,20 @@
-//! Holding back the unmatched frames of an aligned subscription while the other one carries the stream (rule 2).
+//! Holding back the unmatched frames of an aligned subscription while the other one carries the stream.
 //!
-//! A subscription on probation may still be in its preamble, and one that repeats old messages may be stuck. Such a frame becomes a
-//! duplicate when the other subscription delivers it. Otherwise it is written or discarded here.
+//! A held frame becomes a duplicate when the other subscription delivers it. Otherwise it is written or discarded. This
+//! module gathers the facts and applies the decisions; the tables are in `hold_rules`.
 
 use std::collections::BTreeSet;
 
 use super::Merge;
 use crate::bug::MergeBug;
+use crate::hold_rules::{self, Appearance, Arrival, Decision, Held, Progress, Standing, Witness};
 use crate::member::{MergeInput, Side};
-use crate::probation::{HeldFrame, Trust};
+use crate::probation::{HeldFrame, Probation, Trust};
 use crate::window::WindowEntry;
 use crate::{DiscardReason, Frame, Shape};
 
-/// How late the other subscription may deliver a message, and the maximum time between two copies whose bytes differ.
-const REORDER_MS: u64 = 250;
-/// The usual time by which a message is overtaken on a connection that interleaves differently.
-const OVERTAKEN_MS: u64 = 20;
+/// The maximum time between two copies whose bytes differ.
+const COUNTERPART_MS: u64 = 250;
 /// A run of repeats is a replay if this many of the repeated messages had occurred only once.
 const REPLAY_FRAMES_MIN: usize = 3;
 /// A recurring payload is suspect when a subscription has delivered it this often in a row.
@@ -23,17 +22,95 @@ const ECHOES_MIN: u32 = 16;
 /// Maximum number of held frames, oldest first, that are searched for a copy. Later ones are matched on release.
 const SEARCHED_MAX: usize = 1_024;
 
-/// The decision on a held frame.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum HoldDecision {
-    Wait,
-    Write,
-    Discard(DiscardReason),
-}
-
 impl<P> Merge<P> {
+    /// Holds an unmatched frame back if necessary; otherwise returns it.
+    #[inline]
+    pub(super) fn hold(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Option<Frame<P>> {
+        let member = self.members[side.index()].as_mut()?;
+        let standing = member.standing(at_ms, self.options.span_ms);
+        if standing == Standing::Trusted && member.held.is_empty() {
+            member.probation = None;
+        }
+        let may_be_stuck = member.is_repeating() || member.is_waiting() || self.lags(side);
+        let is_doubted = (standing != Standing::Trusted || may_be_stuck) && self.other_carries(side);
+        if !is_doubted && self.guess(2).is_none() || self.options.has(MergeBug::NoHolding) {
+            return Some(frame);
+        }
+        self.hold_doubted(side, standing, frame, at_ms)
+    }
+
+    fn hold_doubted(&mut self, side: Side, standing: Standing, frame: Frame<P>, at_ms: u64) -> Option<Frame<P>> {
+        let member = self.members[side.index()].as_ref()?;
+        let (is_known, is_repeat) = self.recognise(side, member, &frame, at_ms);
+        let is_queued = match standing {
+            Standing::Trusted => member.is_waiting(),
+            Standing::InPreamble | Standing::Passive => !member.held.is_empty() || !member.suspects.is_empty(),
+        };
+        // Nothing else holds a trusted subscription's frame back, and a shape costs more than merging a frame.
+        if standing == Standing::Trusted && !is_repeat && !is_queued && self.guess(2).is_none() {
+            return Some(frame);
+        }
+        let shape = (self.inspector.shape)(&frame.payload);
+        let other_index = self.frames_of(side.other()) + 1;
+        let held = HeldFrame { frame, at_ms, shape, is_known, is_repeat, is_passed: false, other_index };
+        if let Some(probation) = &mut self.members[side.index()].as_mut()?.probation {
+            probation.kinds.note(shape, at_ms);
+        }
+
+        let member = self.members[side.index()].as_ref()?;
+        let appearance = self.appearance(member, &held);
+        let shows_progress = standing == Standing::Trusted && self.shows_progress(side, member, &held);
+        let arrival = Arrival { standing, appearance, is_queued, shows_progress };
+        if !self.guess(2).map_or_else(|| hold_rules::must_hold(arrival), |guess| guess == 0) {
+            return Some(held.frame);
+        }
+        self.members[side.index()].as_mut()?.held.push_back(held);
+        None
+    }
+
+    /// Returns whether the frame equals an earlier message, and whether that makes it a suspect repeat. A payload that
+    /// recurs is ordinary data, unless the subscription delivers nothing else.
+    fn recognise(&self, side: Side, member: &MergeInput<P>, frame: &Frame<P>, at_ms: u64) -> (bool, bool) {
+        let content = self.content_of(frame);
+        let echoes_held_frame = member.echoes > 0
+            && member.held.back().is_some_and(|last| {
+                let is_equal = last.frame.fingerprint == frame.fingerprint && self.content_of(&last.frame) == content;
+                is_equal && (last.is_repeat || !last.is_known)
+            });
+        if echoes_held_frame {
+            return (true, true);
+        }
+        // A message that equals one from before the window is new, unless it may be part of a replay or of a loop.
+        let may_be_old = member.is_young(at_ms, self.options.span_ms) || member.echoes > 0 || member.is_waiting();
+        let since_ms = if may_be_old { 0 } else { at_ms.saturating_sub(self.options.span_ms) };
+        let is_known = self.window.has_equal(frame.fingerprint, content, since_ms);
+        let is_suspect = || self.window.is_unique(frame.fingerprint) || member.echoes >= ECHOES_MIN && self.lags(side);
+        (is_known, is_known && is_suspect())
+    }
+
+    fn appearance(&self, member: &MergeInput<P>, held: &HeldFrame<P>) -> Appearance {
+        if held.is_repeat {
+            Appearance::Repeat
+        } else if self.recurs(member, held.shape) {
+            Appearance::Live
+        } else {
+            Appearance::Other
+        }
+    }
+
+    /// Returns whether an arriving frame shows that its subscription is not stuck. Only a new message of the repeated
+    /// kind does; a heartbeat waits its turn.
+    fn shows_progress(&self, side: Side, member: &MergeInput<P>, new: &HeldFrame<P>) -> bool {
+        let is_repeated_kind =
+            member.held.iter().find(|held| held.is_repeat).is_none_or(|held| held.shape == new.shape);
+        let is_shared_news = !new.is_known && self.watch.is_shared(new.shape);
+        let is_level = !new.is_repeat && !self.lags(side);
+        let is_real = is_shared_news || is_level || self.is_confirmed(side, &new.frame);
+        is_real && is_repeated_kind || !new.is_known && self.kinds.is_free_form()
+    }
+
     /// Returns whether the other subscription can be relied on to deliver the same messages.
-    fn other_carries(&self, side: Side) -> bool {
+    pub(super) fn other_carries(&self, side: Side) -> bool {
         let other = self.members[side.other().index()].as_ref();
         other.is_some_and(MergeInput::is_live_and_aligned)
             && !self.watch.is_behind(side.other())
@@ -52,74 +129,33 @@ impl<P> Merge<P> {
             || self.watch.is_behind(side)
     }
 
-    /// Writes a subscription's waiting frames. It has since delivered a new message, so they were real data.
-    #[inline]
-    pub(super) fn write_waiting(&mut self, side: Side) {
-        // The passed frames come first, and could not be written in order after this.
-        while self.first_held(side).is_some_and(|held| held.is_passed) && self.settle_first(side, true, &mut None) {}
-        while let Some(member) = self.members[side.index()].as_mut().filter(|member| member.is_waiting()) {
-            let first = member.held.iter().position(|held| !held.is_passed).and_then(|first| member.held.remove(first));
-            first.into_iter().for_each(|held| self.release(side, held.frame, held.at_ms));
-        }
-    }
-
-    /// Holds an unmatched frame back if necessary; otherwise returns it.
-    #[inline]
-    pub(super) fn hold(&mut self, side: Side, frame: Frame<P>, at_ms: u64) -> Option<Frame<P>> {
-        let member = self.members[side.index()].as_mut()?;
-        let is_young = at_ms < member.opened_ms + self.options.span_ms;
-        member.probation.take_if(|on| matches!(on.trust, Trust::Matched) && !is_young && member.held.is_empty());
-        let member = self.members[side.index()].as_ref()?;
-        let trust = member.probation.as_ref().map(|on| &on.trust);
-        let is_passive = trust.is_some_and(|trust| !matches!(trust, Trust::Matched));
-        let is_guarded = is_passive || trust.is_some() && is_young;
-        let may_be_stuck = member.is_repeating() || member.is_waiting() || self.lags(side);
-        if !is_guarded && !may_be_stuck || !self.other_carries(side) || self.options.has(MergeBug::NoHolding) {
-            return Some(frame);
-        }
-        let other = self.members[side.other().index()].as_ref()?;
-        // A payload that recurs is ordinary data, unless the subscription delivers nothing else.
-        let is_equal = |last: &&HeldFrame<P>| {
-            last.frame.fingerprint == frame.fingerprint && self.content_of(&last.frame) == self.content_of(&frame)
-        };
-        let last = member.held.back().filter(|last| member.echoes > 0 && is_equal(last));
-        let echoes_held = last.is_some_and(|last| last.is_repeat || !last.is_known);
-        // Rule 1: a message that equals one from before the window is new, unless it may be part of a replay or of a loop.
-        let may_be_old = is_young || member.echoes > 0 || member.is_waiting();
-        let since_ms = if may_be_old { 0 } else { at_ms.saturating_sub(self.options.span_ms) };
-        let is_known = echoes_held || self.window.has_equal(frame.fingerprint, self.content_of(&frame), since_ms);
-        let is_suspect = || self.window.is_unique(frame.fingerprint) || member.echoes >= ECHOES_MIN && self.lags(side);
-        let (is_repeat, other_index) = (is_known && (echoes_held || is_suspect()), other.next_index);
-        if !is_guarded && !is_repeat && !member.is_waiting() {
-            return Some(frame);
-        }
-        let shape = (self.inspector.shape)(&frame.payload);
-        // Only a new message of the repeated kind shows that a subscription is not stuck; a heartbeat waits its turn.
-        let is_repeated_kind = member.held.iter().find(|held| held.is_repeat).is_none_or(|held| held.shape == shape);
-        let is_real = !is_known && self.watch.is_shared(shape)
-            || !is_repeat && !self.lags(side)
-            || self.is_confirmed(side, &frame);
-        if !is_guarded && (is_real && is_repeated_kind || !is_known && self.kinds.is_free_form()) {
-            return Some(frame);
-        }
-        let is_live = self.is_live(shape);
-        let member = self.members[side.index()].as_mut()?;
-        let is_live = member.probation.as_mut().is_some_and(|on| {
-            on.kinds.note(shape, at_ms);
-            is_live || on.kinds.contains(shape)
-        });
-        if is_live && !is_repeat && !is_passive && member.held.is_empty() {
-            return Some(frame);
-        }
-        member.held.push_back(HeldFrame { frame, at_ms, shape, is_known, is_repeat, is_passed: false, other_index });
-        None
-    }
-
     /// Returns whether the other subscription is on probation and has delivered this frame too.
     fn is_confirmed(&self, side: Side, frame: &Frame<P>) -> bool {
         let other = self.members[side.other().index()].as_ref().filter(|other| other.probation.is_some());
         let mut held = other.into_iter().flat_map(|other| other.held.iter().take(SEARCHED_MAX));
         held.any(|held| !held.is_passed && held.frame.fingerprint == frame.fingerprint)
+    }
+
+    /// Returns whether messages of this kind are ordered within the feed. Control messages are not.
+    fn is_live(&self, shape: Shape) -> bool {
+        self.watch.is_shared(shape) || self.kinds.contains(shape)
+    }
+
+    /// Like [`Merge::is_live`], including the kinds that recur only on this subscription.
+    fn recurs(&self, member: &MergeInput<P>, shape: Shape) -> bool {
+        self.is_live(shape) || member.probation.as_ref().is_some_and(|probation| probation.kinds.contains(shape))
+    }
+
+    // --- releasing held frames -------------------------------------------------------------------------------------
+
+    /// Writes a subscription's waiting frames. It has since delivered a new message, so they were real data.
+    #[inline]
+    pub(super) fn write_waiting(&mut self, side: Side) {
+        // The passed frames come first, and could not be written in order after this.
+        while self.first_held(side).is_some_and(|held| held.is_passed) && self.settle_first(side, true, &mut None) {}
+        while let Some(held) = self.members[side.index()].as_mut().and_then(MergeInput::take_first_waiting) {
+            self.release(side, held.frame, held.at_ms);
+        }
     }
 
     /// Writes the other side's oldest waiting frame if this frame is its copy: a message that both have delivered is real.
@@ -128,12 +164,11 @@ impl<P> Merge<P> {
         let Some(other) = self.members[side.other().index()].as_mut().filter(|other| other.probation.is_none()) else {
             return false;
         };
-        let first = other
-            .held
-            .iter()
-            .position(|held| !held.is_passed)
-            .filter(|first| other.held[*first].frame.fingerprint == frame.fingerprint);
-        let Some(held) = first.and_then(|first| other.held.remove(first)) else { return false };
+        let first = other.held.iter().find(|held| !held.is_passed);
+        if first.is_none_or(|first| first.frame.fingerprint != frame.fingerprint) {
+            return false;
+        }
+        let Some(held) = other.take_first_waiting() else { return false };
         self.release(side.other(), held.frame, held.at_ms);
         true
     }
@@ -144,11 +179,6 @@ impl<P> Merge<P> {
             Some(sighting) => self.duplicate(side, &frame, sighting, at_ms),
             None => self.write(side, frame, at_ms),
         }
-    }
-
-    /// Returns whether messages of this kind are ordered within the feed. Control messages are not.
-    fn is_live(&self, shape: Shape) -> bool {
-        self.watch.is_shared(shape) || self.kinds.contains(shape)
     }
 
     /// Marks the held frames as passed: the subscription has since delivered a copy of a unique, written message.
@@ -166,8 +196,9 @@ impl<P> Merge<P> {
         // A stuck subscription may still deliver heartbeats, which prove nothing about its repeats.
         let last = member.held.range(..position).next_back();
         if member.probation.is_some() || !last.is_some_and(|last| last.is_repeat && last.shape != shape) {
-            let waiting = member.held.range_mut(..position).rev().take_while(|held| !held.is_passed);
-            waiting.for_each(|held| held.is_passed = true);
+            for held in member.held.range_mut(..position).rev().take_while(|held| !held.is_passed) {
+                held.is_passed = true;
+            }
         }
     }
 
@@ -180,6 +211,16 @@ impl<P> Merge<P> {
         }
         self.members[side.index()].as_mut()?.held.remove(position)
     }
+
+    /// Ends the probation: the subscription is the leading one from now on.
+    pub(super) fn end_probation(&mut self, side: Side) {
+        self.settle_held(side, true);
+        if let Some(member) = &mut self.members[side.index()] {
+            member.probation = None;
+        }
+    }
+
+    // --- deciding on held frames -----------------------------------------------------------------------------------
 
     /// Decides on the held frames that are due, oldest first; with `is_final`, on all of them.
     pub(super) fn settle_held(&mut self, side: Side, is_final: bool) {
@@ -199,26 +240,98 @@ impl<P> Merge<P> {
         let bytes = member.held.back().map_or(0, |held| held.frame.bytes).saturating_mul(member.held.len() - 1);
         let is_full = member.held.len() > self.options.joining_frames_max || bytes > self.options.joining_bytes_max;
         let is_final = is_final || !member.live || is_full;
-        let decision = match &member.probation {
-            Some(_) => self.decide_on_probation(side, member, is_final, replay_until),
-            None => self.decide_repeat(side, member, is_final),
+        let decision = match (self.guess(if is_final { 2 } else { 16 }), &member.probation) {
+            (Some(0), _) => Decision::Write,
+            (Some(1), _) => Decision::Discard(DiscardReason::Preamble),
+            (Some(_), _) => Decision::Wait,
+            (None, Some(probation)) => self.decide_on_probation(side, probation, is_final, replay_until),
+            (None, None) => self.decide_on_repeat(side, member, is_final),
         };
-        let member = self.members[side.index()].as_mut().filter(|_| decision != HoldDecision::Wait);
-        let Some(HeldFrame { frame, at_ms, shape, .. }) = member.and_then(|member| member.held.pop_front()) else {
-            return false;
-        };
-        let HoldDecision::Discard(reason) = decision else {
-            self.release(side, frame, at_ms);
+        let member = self.members[side.index()].as_mut().filter(|_| decision != Decision::Wait);
+        let Some(held) = member.and_then(|member| member.held.pop_front()) else { return false };
+        let Decision::Discard(reason) = decision else {
+            self.release(side, held.frame, held.at_ms);
             return true;
         };
-        self.discard(side, &frame, reason);
-        if let Some(on) = self.members[side.index()].as_mut().and_then(|member| member.probation.as_mut()) {
-            on.differed_ms = at_ms;
-            if let Trust::Assumed(balance) = &mut on.trust {
-                balance.discarded(shape);
-            }
+        self.discard(side, &held.frame, held.at_ms, reason);
+        if let Some(probation) = self.members[side.index()].as_mut().and_then(|member| member.probation.as_mut()) {
+            probation.discarded(held.shape, held.at_ms);
         }
         true
+    }
+
+    fn witness(&self, side: Side, held: &HeldFrame<P>, is_final: bool) -> Witness {
+        let age_ms = self.now_ms.saturating_sub(held.at_ms);
+        if !self.other_carries(side) {
+            // A subscription that lags may be about to pass the frame.
+            let may_pass = !held.is_passed && self.lags(side) && age_ms < COUNTERPART_MS && !is_final;
+            if may_pass { Witness::Awaited } else { Witness::Absent }
+        } else if self.is_alive_past(side.other(), held.at_ms) {
+            Witness::Past
+        } else if is_final || age_ms >= 3 * self.watch.late_ms() {
+            Witness::Overdue
+        } else {
+            Witness::Awaited
+        }
+    }
+
+    fn decide_on_probation(
+        &self,
+        side: Side,
+        probation: &Probation,
+        is_final: bool,
+        replay_until: &mut Option<u64>,
+    ) -> Decision {
+        let Some(member) = &self.members[side.index()] else { return Decision::Wait };
+        let held = &member.held[0];
+        if held.is_repeat && !held.is_passed && self.other_carries(side) && self.is_stuck(side, member, is_final) {
+            return self.decide_on_repeat(side, member, is_final);
+        }
+        let is_young = member.is_young(held.at_ms, self.options.span_ms);
+        let is_preamble = is_young && !matches!(probation.trust, Trust::Differs);
+        let reason = if is_preamble { DiscardReason::Preamble } else { DiscardReason::Passive };
+        let facts = Held {
+            standing: member.standing(held.at_ms, self.options.span_ms),
+            appearance: self.appearance(member, held),
+            witness: self.witness(side, held, is_final),
+            is_passed: held.is_passed,
+            reason,
+        };
+        hold_rules::decide_on_probation(facts).unwrap_or_else(|| {
+            if is_young && self.resembles_preamble(member, replay_until) {
+                Decision::Discard(reason)
+            } else if facts.standing == Standing::Passive && self.has_counterpart(member, held) {
+                Decision::Discard(DiscardReason::Passive)
+            } else if held.is_repeat {
+                self.decide_on_repeat(side, member, is_final)
+            } else {
+                Decision::Write
+            }
+        })
+    }
+
+    /// Returns whether the oldest held frame is part of a replay, or is followed by no live data. `replay_until` caches
+    /// the index of the replay's last frame.
+    fn resembles_preamble(&self, member: &MergeInput<P>, replay_until: &mut Option<u64>) -> bool {
+        let held = &member.held[0];
+        let waiting = || member.held.iter().filter(|held| !held.is_passed);
+        let is_live_news = |held: &HeldFrame<P>| !held.is_known && self.recurs(member, held.shape);
+        let replay_until = *replay_until.get_or_insert_with(|| {
+            let repeats = || waiting().take_while(|held| !is_live_news(held));
+            let fingerprints = repeats().map(|held| held.frame.fingerprint);
+            let unique: BTreeSet<_> = fingerprints.filter(|fingerprint| self.window.is_unique(*fingerprint)).collect();
+            repeats().last().filter(|_| unique.len() >= REPLAY_FRAMES_MIN).map_or(0, |last| last.frame.index)
+        });
+        let has_no_live_data = || !self.recurs(member, held.shape) && !waiting().any(is_live_news);
+        held.frame.index <= replay_until || has_no_live_data() && !self.written_kinds.lacks(held.shape)
+    }
+
+    /// Returns whether the other subscription delivered an unmatched message of the same kind at about the same time.
+    fn has_counterpart(&self, member: &MergeInput<P>, held: &HeldFrame<P>) -> bool {
+        let Some(slot) = member.aligned().map(|aligned| aligned.slot) else { return false };
+        let recent = self.window.newest().take_while(|entry| entry.created_at_ms + COUNTERPART_MS >= held.at_ms);
+        let mut near = recent.filter(|entry| entry.created_at_ms <= held.at_ms + COUNTERPART_MS);
+        near.any(|entry| !entry.seen.contains(slot) && [held.shape, Shape::UNKNOWN].contains(&entry.shape))
     }
 
     /// Returns whether a repeating subscription is behind. On a fast feed its buffer fills before the watch detects that.
@@ -226,105 +339,21 @@ impl<P> Merge<P> {
         self.watch.is_behind(side) || is_final && member.echoes >= ECHOES_MIN && self.lags(side)
     }
 
-    /// Decides on a held repeat. It is real unless its subscription lacks the other's newer messages and proves to be behind.
-    fn decide_repeat(&self, side: Side, member: &MergeInput<P>, is_final: bool) -> HoldDecision {
+    fn decide_on_repeat(&self, side: Side, member: &MergeInput<P>, is_final: bool) -> Decision {
         let held = &member.held[0];
-        let other = self.members[side.other().index()].as_ref();
-        let lags = self.lags(side) || other.is_some_and(|other| other.next_index > held.other_index + 1);
         let goes_on = member.held.back().is_some_and(|later| !later.is_known && later.shape == held.shape);
-        let is_due = |wait_ms: u64| is_final || self.now_ms >= held.at_ms + wait_ms;
         let is_real = held.is_passed || goes_on || !held.is_repeat;
-        if !self.other_carries(side) || is_real || member.probation.is_none() && self.is_confirmed(side, &held.frame) {
-            HoldDecision::Write
+        let is_confirmed = member.probation.is_none() && self.is_confirmed(side, &held.frame);
+        let progress = if is_real || is_confirmed || !self.other_carries(side) {
+            Progress::Continues
         } else if self.is_stuck(side, member, is_final) {
-            if is_due(self.watch.late_ms()) { HoldDecision::Discard(DiscardReason::Stuck) } else { HoldDecision::Wait }
-        } else if is_due(if lags { 2 * self.options.span_ms } else { self.watch.late_ms() }) {
-            HoldDecision::Write
+            Progress::Stuck
+        } else if self.lags(side) || self.frames_of(side.other()) > held.other_index {
+            Progress::Lags
         } else {
-            HoldDecision::Wait
-        }
-    }
-
-    fn decide_on_probation(
-        &self,
-        side: Side,
-        member: &MergeInput<P>,
-        is_final: bool,
-        replay_until: &mut Option<u64>,
-    ) -> HoldDecision {
-        let (held, Some(on)) = (&member.held[0], &member.probation) else { return HoldDecision::Write };
-        let recurs = |held: &HeldFrame<P>| self.is_live(held.shape) || on.kinds.contains(held.shape);
-        let is_young = held.at_ms < member.opened_ms + self.options.span_ms;
-        let reason = if is_young && !matches!(on.trust, Trust::Differs) {
-            DiscardReason::Preamble
-        } else {
-            DiscardReason::Passive
+            Progress::Unknown
         };
-        let (age_ms, carries) = (self.now_ms.saturating_sub(held.at_ms), self.other_carries(side));
-        let is_live = !held.is_repeat && recurs(held);
-        if held.is_passed {
-            let other_ms = self.members[side.other().index()].as_ref().map_or(u64::MAX, |other| other.last_frame_ms);
-            return match on.trust {
-                Trust::Matched if is_live || !is_young => HoldDecision::Write,
-                // The other subscription ended before it could deliver the message out of order.
-                _ if !carries && other_ms < held.at_ms + OVERTAKEN_MS => HoldDecision::Write,
-                _ if age_ms < REORDER_MS && !is_final => HoldDecision::Wait,
-                _ => HoldDecision::Discard(reason),
-            };
-        }
-        if !carries {
-            // A subscription that lags may be about to pass the frame.
-            return if self.lags(side) && age_ms < REORDER_MS && !is_final {
-                HoldDecision::Wait
-            } else {
-                HoldDecision::Write
-            };
-        }
-        if held.is_repeat && self.is_stuck(side, member, is_final) {
-            return self.decide_repeat(side, member, is_final);
-        }
-        if self.watch.comparable_until_ms().is_none_or(|ripe_ms| ripe_ms < held.at_ms) {
-            // The other side has not caught up to this frame. Wait for that, but not indefinitely.
-            return if is_final || age_ms >= 2 * self.watch.late_ms() {
-                HoldDecision::Write
-            } else {
-                HoldDecision::Wait
-            };
-        }
-        let waiting = || member.held.iter().filter(|held| !held.is_passed);
-        let replay_until = *replay_until.get_or_insert_with(|| {
-            let repeats = || waiting().take_while(|held| held.is_known || !recurs(held));
-            let is_replay = repeats()
-                .filter(|held| self.window.is_unique(held.frame.fingerprint))
-                .map(|held| held.frame.fingerprint);
-            let is_replay = is_replay.collect::<BTreeSet<_>>().len() >= REPLAY_FRAMES_MIN;
-            repeats().last().filter(|_| is_replay).map_or(0, |last| last.frame.index)
-        });
-        let has_no_recurring = || !recurs(held) && !waiting().any(|held| !held.is_known && recurs(held));
-        if is_young && (held.frame.index <= replay_until || has_no_recurring()) {
-            HoldDecision::Discard(reason)
-        } else if !matches!(on.trust, Trust::Matched) && self.has_counterpart(member, held) {
-            HoldDecision::Discard(DiscardReason::Passive)
-        } else if held.is_repeat {
-            self.decide_repeat(side, member, is_final)
-        } else {
-            HoldDecision::Write
-        }
-    }
-
-    /// Returns whether the other subscription delivered an unmatched message of the same kind at about the same time.
-    fn has_counterpart(&self, member: &MergeInput<P>, held: &HeldFrame<P>) -> bool {
-        let Some(slot) = member.aligned().map(|aligned| aligned.slot) else { return false };
-        let recent = self.window.newest().take_while(|entry| entry.created_at_ms + REORDER_MS >= held.at_ms);
-        let mut near = recent.filter(|entry| entry.created_at_ms <= held.at_ms + REORDER_MS);
-        near.any(|entry| !entry.seen.contains(slot) && [held.shape, Shape::UNKNOWN].contains(&entry.shape))
-    }
-
-    /// Ends the probation: the subscription is the leading one from now on.
-    pub(super) fn end_probation(&mut self, side: Side) {
-        self.settle_held(side, true);
-        if let Some(member) = &mut self.members[side.index()] {
-            member.probation = None;
-        }
+        let has_waited = |wait_ms: u64| is_final || self.now_ms >= held.at_ms + wait_ms;
+        hold_rules::decide_on_repeat(progress, has_waited, self.watch.late_ms(), 2 * self.options.span_ms)
     }
 }

@@ -10,13 +10,15 @@ use smallvec::SmallVec;
 use super::Merge;
 use crate::alignment::CleanCut;
 use crate::bug::MergeBug;
-use crate::evidence::{FrameSample, SILENCE_MS, SUBSCRIBE_MS, SamplePair, continuation, is_quiet, live_cut};
+use crate::evidence::{FrameSample, SamplePair, continuation, live_cut};
 use crate::fingerprint::BuildFoldingHasher;
 use crate::joining::Joining;
 use crate::lag::Behind;
+use crate::ledger::SKEW_MS;
 use crate::member::{Aligned, AlignmentState, MergeInput, Side};
 use crate::probation::{Probation, Trust};
 use crate::ring::{Ring, RingFrame};
+use crate::silence::{SILENCE_MS, SideBySide};
 use crate::slots::Slot;
 use crate::{DiscardReason, Fingerprint, Frame, Notice, RecordId, Resolved, Shape, SubscriptionId, snapshot};
 
@@ -47,6 +49,8 @@ pub(super) struct Alignment {
     /// The side that lacks a channel, and the number of messages that it lacks.
     pub(super) lacking: Option<(Side, u64)>,
     pub(super) trust: Trust,
+    /// Both subscriptions have delivered the same live messages.
+    pub(super) is_live: bool,
 }
 
 impl Alignment {
@@ -58,7 +62,7 @@ impl Alignment {
         }
         let open = reference.ring.since(cut.ring).map(|past| past.ordinal).collect();
         let (slot, missing) = (reference.slot, HashSet::default());
-        Self { cut: cut.joiner, slot, open, pool, missing, lacking: None, trust: Trust::Matched }
+        Self { cut: cut.joiner, slot, open, pool, missing, lacking: None, trust: Trust::Matched, is_live: false }
     }
 }
 
@@ -69,12 +73,17 @@ pub(super) struct ReferenceComparison<'a> {
     pub(super) pair: SamplePair,
     aligned: &'a Aligned,
     skipped: usize,
+    opened_ms: u64,
 }
 
 impl ReferenceComparison<'_> {
     /// Returns the reference's frames that are compared.
     pub(super) fn frames(&self) -> impl Iterator<Item = &RingFrame> {
         self.aligned.ring.since(self.skipped)
+    }
+
+    pub(super) fn side_by_side(&self) -> SideBySide<'_> {
+        SideBySide { joiner: &self.joiner, reference: &self.reference, opened_ms: self.opened_ms }
     }
 
     pub(super) fn at(&self, cut: CleanCut) -> Alignment {
@@ -89,7 +98,10 @@ impl<P> Merge<P> {
         for side in Side::BOTH {
             match &self.members[side.index()] {
                 Some(member) if member.joining().is_some() => self.settle_joiner(side),
-                Some(member) if !member.held.is_empty() => self.settle_held(side, false),
+                Some(member) if !member.held.is_empty() || !member.suspects.is_empty() => {
+                    self.settle_suspects(side, false);
+                    self.settle_held(side, false);
+                }
                 _ => {}
             }
         }
@@ -115,17 +127,33 @@ impl<P> Merge<P> {
     }
 
     fn find_alignment(&mut self, side: Side) -> Option<Alignment> {
+        if self.guess(2).is_some() {
+            return self.guess_alignment(side);
+        }
         if !self.has_reference(side) {
             return self.find_continuation(side);
         }
+        // A subscription that is still subscribing lacks channels, and their snapshots are yet to come.
+        if self.members.iter().flatten().any(|member| member.live && member.is_subscribing(self.now_ms)) {
+            return None;
+        }
         let other = self.compare_with(side, ReferenceSource::Other)?;
         let by_content = match live_cut(&other.pair, |shape| shape != Shape::UNKNOWN && self.watch.is_shared(shape)) {
-            Some(cut) => Some(other.at(cut)),
+            Some(cut) => Some(Alignment { is_live: true, ..other.at(cut) }),
             // After a takeover in silence, the topic is all that there is to compare with.
             None if other.reference.is_empty() => self.find_continuation(side),
             None => None,
         };
-        by_content.or_else(|| self.find_quiet_cut(side, &other)).or_else(|| self.find_lacking_cut(side))
+        let found = by_content.or_else(|| self.find_quiet_cut(side, &other));
+        found.or_else(|| Some(Alignment { is_live: true, ..self.find_unordered_cut(side)? }))
+    }
+
+    /// Returns a random alignment now and then, for an experiment.
+    fn guess_alignment(&self, side: Side) -> Option<Alignment> {
+        let with = self.compare_with(side, ReferenceSource::Other).filter(|_| self.guess(5) == Some(0))?;
+        let cut = CleanCut { ring: self.guess(with.reference.len() + 1)?, joiner: self.guess(with.joiner.len() + 1)? };
+        let trust = if self.guess(3) == Some(0) { Trust::assumed() } else { Trust::Matched };
+        Some(Alignment { trust, ..with.at(cut) })
     }
 
     pub(super) fn find_continuation(&self, side: Side) -> Option<Alignment> {
@@ -134,18 +162,27 @@ impl<P> Merge<P> {
         references.find_map(|with| continuation(&with.pair).map(|cut| with.at(cut)))
     }
 
-    /// Aligns on a silence that both subscribed connections have been read through: the next message will arrive on both.
+    /// Aligns on a silence through which both subscriptions are known to be alive: the next message will arrive on both.
     fn find_quiet_cut(&self, side: Side, with: &ReferenceComparison<'_>) -> Option<Alignment> {
         let [member, other] = [side, side.other()].map(|side| self.members[side.index()].as_ref());
         let (member, other) = (member.filter(|member| member.live)?, other?);
-        let read_ms = self.watch.read_until_ms(SILENCE_MS)?;
-        let is_subscribed = read_ms + SILENCE_MS >= member.opened_ms.max(other.opened_ms) + SUBSCRIBE_MS;
-        let is_aligned = is_subscribed
+        let mut silent_from_ms = self.watch.read_until_ms(SILENCE_MS)?;
+        for marked in [member, other].into_iter().filter(|member| member.has_marks) {
+            silent_from_ms = silent_from_ms.min(marked.alive_ms.checked_sub(SILENCE_MS)?);
+        }
+        let ready_ms = member.ready_ms()?;
+        let is_aligned = silent_from_ms + SILENCE_MS >= ready_ms.max(other.ready_ms()?)
             && !self.options.has(MergeBug::NoQuietCut)
-            && is_quiet(&with.joiner, &with.reference, member.opened_ms, read_ms)
+            && with.side_by_side().is_quiet(silent_from_ms, ready_ms)
             && self.unanswered(side, with).iter().all(|sample| !self.watch.is_shared(sample.shape));
+        if !is_aligned {
+            return None;
+        }
+        // The last frames can still be written in order, and are no second preamble if their kind is new to the stream.
+        let last = with.joiner.iter().rev().take_while(|sample| !self.window.has(sample.fingerprint));
+        let missing = last.filter(|sample| self.written_kinds.lacks(sample.shape)).map(|sample| sample.fingerprint);
         let end = CleanCut { ring: with.reference.len(), joiner: with.joiner.len() };
-        is_aligned.then(|| Alignment { trust: Trust::assumed(), ..with.at(end) })
+        Some(Alignment { trust: Trust::assumed(), missing: missing.collect(), ..with.at(end) })
     }
 
     pub(super) fn compare_with(&self, side: Side, source: ReferenceSource) -> Option<ReferenceComparison<'_>> {
@@ -161,13 +198,20 @@ impl<P> Merge<P> {
         let skipped = aligned.ring.len().saturating_sub(member.joining()?.compared_frames());
         let sample = |past: &RingFrame| {
             let (content, shape) = self.window.get(past.ordinal).map_or((0, Shape::UNKNOWN), |e| (e.content, e.shape));
-            FrameSample { fingerprint: past.fingerprint, content, index: past.index, at_ms: past.at_ms, shape }
+            FrameSample {
+                fingerprint: past.fingerprint,
+                content,
+                index: past.index,
+                at_ms: past.at_ms,
+                sent_after_ms: 0,
+                shape,
+            }
         };
         let reference: Vec<FrameSample> = aligned.ring.since(skipped).map(sample).collect();
         let span_ms = if self.options.has(MergeBug::NoTimeBound) { u64::MAX } else { self.options.span_ms };
         let pair =
             SamplePair::new(&joiner, &reference, self.options.distinct, span_ms, member.opened_ms <= last_frame_ms);
-        Some(ReferenceComparison { joiner, reference, pair, aligned, skipped })
+        Some(ReferenceComparison { joiner, reference, pair, aligned, skipped, opened_ms: member.opened_ms })
     }
 
     pub(super) fn joining(&self, side: Side) -> Option<&Joining<P>> {
@@ -182,58 +226,97 @@ impl<P> Merge<P> {
     }
 
     /// Applies an alignment: settles the frames before the cut, and merges the joining subscription from the cut on.
-    pub(super) fn align(&mut self, side: Side, alignment: Alignment) {
-        let Alignment { cut, slot: reference, open, mut pool, missing, lacking, trust } = alignment;
+    pub(super) fn align(&mut self, side: Side, mut alignment: Alignment) {
+        let reference = alignment.slot;
+        let open = std::mem::take(&mut alignment.open);
         let made_ms = open.iter().filter_map(|ordinal| self.window.get(*ordinal)).map(|entry| entry.created_at_ms);
         let slot = self.window.open_slot(made_ms.min().unwrap_or(self.now_ms));
-        self.window.close_for(slot, |ordinal, entry| entry.seen.contains(reference) && !open.contains(&ordinal));
+        let written = self.joining_mut(side).map(|joining| std::mem::take(&mut joining.written)).unwrap_or_default();
+        self.window.close_for(slot, |ordinal, entry| {
+            entry.seen.contains(reference) && !open.contains(&ordinal) || written.binary_search(&ordinal).is_ok()
+        });
         let compared_from = open.iter().copied().min().unwrap_or_else(|| self.window.next_ordinal());
-        let Some((subscription, opened_ms, joining)) = self.assign_slot(side, slot, compared_from) else { return };
+        let Some((subscription, _, joining)) = self.assign_slot(side, slot, compared_from) else { return };
         self.notify(Notice::Aligned { subscription, after_frames: joining.received() });
         self.update_active_sides(self.now_ms);
+        self.presume_continuity(side);
+
         let mut frames = joining.into_frames();
-        let after_cut = frames.split_off(cut);
-        let repeated = pool.iter().filter(|(_, equal)| equal.len() > 1).map(|(fingerprint, _)| *fingerprint);
-        let repeated: HashSet<Fingerprint, BuildFoldingHasher> = repeated.collect();
-        // Match backwards from the cut: among equal frames, the earliest are those that the reference never had.
-        let copy_of = |(_, frame): &(FrameSample, Frame<P>)| {
-            pool.get_mut(&frame.fingerprint)?.pop().map(|past| (!repeated.contains(&frame.fingerprint), past))
-        };
-        let originals: Vec<_> = frames.iter().rev().map(copy_of).collect();
-        let mut skews = VecDeque::with_capacity(SKEWS_MAX);
-        for ((sample, frame), original) in frames.into_iter().zip(originals.into_iter().rev()) {
-            match original {
-                None if missing.contains(&frame.fingerprint) || self.options.has(MergeBug::WriteBackwards) => {
-                    self.write(side, frame, sample.at_ms);
-                }
-                None => self.discard(side, &frame, DiscardReason::Preamble),
-                Some((is_unique, past)) => {
-                    self.copy_before_cut(side, &frame, RingFrame { index: frame.index, at_ms: sample.at_ms, ..past });
-                    // Replayed and repeated messages cannot be used to measure the skew.
-                    if is_unique && past.at_ms + SILENCE_MS >= opened_ms {
-                        self.watch.note_shared(sample.shape);
-                        skews.truncate(SKEWS_MAX - 1);
-                        // The time that a frame waited for its relay to open is not skew.
-                        skews.push_front(sample.at_ms.abs_diff(past.at_ms.max(opened_ms)));
-                    }
-                }
+        let after_cut = frames.split_off(alignment.cut);
+        let skew_ms = self.settle_before_cut(side, frames, &mut alignment);
+        let other = self.members[side.other().index()].as_ref().and_then(MergeInput::aligned);
+        let is_beside = other.is_some_and(|other| other.slot == reference);
+        self.watch.reset_skew(skew_ms.or(is_beside.then_some(0)), self.now_ms);
+        self.presume_continuity(side);
+        for member in self.members.iter_mut().flatten() {
+            member.unconfirmed_repeat = None;
+            member.first_kinds = None;
+            if alignment.is_live {
+                self.ledger.delivers_live_data(member.id, self.now_ms);
             }
         }
-        // Use the two-thirds quantile, because some samples are repeats of messages that the other subscription never got.
-        let mut skews = Vec::from(skews);
-        skews.sort_unstable();
-        let is_beside = self.members[side.other().index()]
-            .as_ref()
-            .and_then(MergeInput::aligned)
-            .is_some_and(|a| a.slot == reference);
-        self.watch.reset_skew(skews.get(skews.len() * 2 / 3).copied().or(is_beside.then_some(0)), self.now_ms);
-        if let Some((lacking, lacks)) = lacking {
+        if let Some((lacking, lacks)) = alignment.lacking {
             self.found_behind(lacking, Behind { since_ms: self.now_ms, lacks });
         }
         if let Some(member) = &mut self.members[side.index()] {
-            member.probation = Some(Probation::new(trust, self.now_ms));
+            member.probation = Some(Probation::new(alignment.trust, self.now_ms));
         }
         self.replay(side, after_cut);
+    }
+
+    /// Counts each frame before the cut as a copy, discards it, or writes it if the reference lacks its channel. Returns the
+    /// skew between the subscriptions, if the copies show it.
+    fn settle_before_cut(
+        &mut self,
+        side: Side,
+        frames: VecDeque<(FrameSample, Frame<P>)>,
+        alignment: &mut Alignment,
+    ) -> Option<u64> {
+        let opened_ms = self.members[side.index()].as_ref()?.opened_ms;
+        let pool = &mut alignment.pool;
+        let pool_from_ms = pool.values().flatten().map(|past| past.at_ms).min().unwrap_or(u64::MAX);
+        let repeated = pool.iter().filter(|(_, equal)| equal.len() > 1).map(|(fingerprint, _)| *fingerprint);
+        let repeated: HashSet<Fingerprint, BuildFoldingHasher> = repeated.collect();
+        // Match backwards from the cut: among equal frames, the earliest are those that the reference never had.
+        let originals = frames.iter().rev().map(|(_, frame)| pool.get_mut(&frame.fingerprint)?.pop());
+        let originals: Vec<Option<RingFrame>> = originals.collect();
+
+        let mut skews = VecDeque::with_capacity(SKEWS_MAX);
+        let mut unmatched = Vec::new();
+        for ((sample, frame), original) in frames.into_iter().zip(originals.into_iter().rev()) {
+            let Some(past) = original else {
+                if alignment.missing.contains(&frame.fingerprint) || self.options.has(MergeBug::WriteBackwards) {
+                    self.write(side, frame, sample.at_ms);
+                } else {
+                    self.discard(side, &frame, sample.at_ms, DiscardReason::Preamble);
+                    unmatched.push(sample);
+                }
+                continue;
+            };
+            self.copy_before_cut(side, &frame, RingFrame { index: frame.index, at_ms: sample.at_ms, ..past });
+            if repeated.contains(&frame.fingerprint) {
+                continue;
+            }
+            if past.at_ms < opened_ms.max(pool_from_ms.saturating_add(SKEW_MS)) {
+                // The earlier frames are a replay, or older than anything that the reference is known to have delivered.
+                unmatched.clear();
+            }
+            // Replayed and repeated messages cannot be used to measure the skew.
+            if past.at_ms + SILENCE_MS >= opened_ms {
+                if self.members[side.index()].as_ref().is_some_and(|member| !member.is_subscribing(sample.at_ms)) {
+                    self.watch.note_shared(sample.shape);
+                }
+                skews.truncate(SKEWS_MAX - 1);
+                // The time that a frame waited for its relay to open is not skew.
+                skews.push_front(sample.at_ms.abs_diff(past.at_ms.max(opened_ms)));
+            }
+        }
+        self.suspect(side, unmatched);
+
+        // Use the two-thirds quantile, because some samples are repeats of messages that the other subscription never got.
+        let mut skews = Vec::from(skews);
+        skews.sort_unstable();
+        skews.get(skews.len() * 2 / 3).copied()
     }
 
     /// Counts a frame from before the cut as a duplicate, and adds it to the ring for the next joining subscription.
@@ -268,6 +351,7 @@ impl<P> Merge<P> {
         };
         let (id, opened_ms) = (member.id, member.opened_ms);
         self.window.set_live(slot, member.live);
+        self.ledger.trust_again(id, self.now_ms);
         self.watch.start(side, compared_from, self.now_ms);
         self.kinds.retain_recurring();
         if side == Side::Standby && self.standby_present {
@@ -275,7 +359,7 @@ impl<P> Merge<P> {
             let mut surplus: Vec<(RecordId, Fingerprint)> =
                 unseen.map(|entry| (entry.record, entry.fingerprint)).collect();
             surplus.sort_unstable();
-            self.ledger.send_surplus(id, snapshot::encode(&surplus));
+            self.acks.send_surplus(id, snapshot::encode(&surplus));
         }
         Some((id, opened_ms, joining))
     }
@@ -288,5 +372,6 @@ impl<P> Merge<P> {
         if let Some(aligned) = self.aligned_mut(side) {
             aligned.redundant_from = found;
         }
+        self.update_ledger();
     }
 }

@@ -1,22 +1,22 @@
 //! Switching to a joining subscription that could not be aligned, because the subscription that was being written has ended or is silent.
 //!
-//! Only one of two unaligned subscriptions is ever written (rule 4). The joining subscription continues from the receive time of the last
-//! written frame, and a gap is reported unless time proves continuity (rule 3).
+//! Only one of two unaligned subscriptions is ever written. The joining subscription continues from the receive time of the
+//! last written message, and the ledger decides whether there is a gap.
 
 use std::collections::HashMap;
 
 use super::Merge;
 use super::joins::{ReferenceComparison, ReferenceSource};
 use crate::bug::MergeBug;
-use crate::evidence::{
-    ASSUMED_SKEW_MS, BURST_MS, FrameSample, PREAMBLE_FRAMES_MAX, Resume, SILENCE_MS, SUBSCRIBE_MS, resume,
-};
+use crate::evidence::{BURST_MS, FrameSample, PREAMBLE_FRAMES_MAX, Resume, resume};
 use crate::fingerprint::BuildFoldingHasher;
 use crate::joining::Joining;
+use crate::ledger::SKEW_MS;
 use crate::member::{AlignmentState, MergeInput, Side};
 use crate::recurring::Recurring;
 use crate::ring::RingFrame;
-use crate::{DiscardReason, Fingerprint, Notice, Shape};
+use crate::silence::SILENCE_MS;
+use crate::{DiscardReason, Fingerprint, Frame, Notice, Shape};
 
 /// Upper bound on the silence timeout of a reference, which is otherwise 1.5 times its longest recent pause.
 const SILENCE_TIMEOUT_MS_MAX: u64 = 60_000;
@@ -27,20 +27,38 @@ impl<P> Merge<P> {
     /// Returns whether the other subscription is live and delivers, or is expected to deliver, the same messages.
     pub(super) fn has_reference(&self, side: Side) -> bool {
         let Some(other) = self.members[side.other().index()].as_ref() else { return false };
-        let is_silent = self.joining(side).is_some_and(|joining| joining.silent_reference == Some(other.next_index));
+        let is_silent = self.joining(side).is_some_and(|joining| joining.reference_silent_since_ms.is_some());
         other.is_live_and_aligned() && !is_silent && !self.options.has(MergeBug::NoAlignment)
     }
 
-    /// Returns the joining subscription's frames since the reference's last one, except late copies and preamble frames.
+    /// Returns when the reference last delivered a new message. Control messages and the repeats of a connection that
+    /// may be stuck are not news.
+    fn last_news_ms(&self, side: Side, with: &ReferenceComparison<'_>) -> u64 {
+        let Some(other) = &self.members[side.other().index()] else { return 0 };
+        if !other.has_marks {
+            return other.last_frame_ms;
+        }
+        let repeats_from_ms = other.unconfirmed_repeat.map_or(u64::MAX, |repeat| repeat.at_ms);
+        let last = with.side_by_side().last_message(&with.reference, u64::MAX).or(with.reference.first().copied());
+        last.map_or(other.last_frame_ms, |last| last.at_ms).min(repeats_from_ms)
+    }
+
+    /// Returns the joining subscription's frames since the reference's last new message, except late copies, control
+    /// messages and preamble frames.
     pub(super) fn unanswered(&self, side: Side, with: &ReferenceComparison<'_>) -> Vec<FrameSample> {
-        let [Some(member), Some(other)] = [side, side.other()].map(|side| self.members[side.index()].as_ref()) else {
-            return Vec::new();
-        };
-        let later = &with.joiner[with.joiner.partition_point(|sample| sample.at_ms <= other.last_frame_ms)..];
+        let Some(member) = &self.members[side.index()] else { return Vec::new() };
+        let last_news_ms = self.last_news_ms(side, with);
+        let later = &with.joiner[with.joiner.partition_point(|sample| sample.at_ms <= last_news_ms)..];
+        let beside = with.reference.iter().rev().take_while(|sample| sample.at_ms > last_news_ms);
+        let mut control: Vec<Shape> = beside.map(|sample| sample.shape).collect();
+        control.dedup();
+        control.retain(|shape| with.side_by_side().is_control(*shape, u64::MAX));
         let known: HashMap<Fingerprint, u64, BuildFoldingHasher> =
             with.reference.iter().map(|sample| (sample.fingerprint, sample.at_ms)).collect();
         let mut own = Recurring::default();
-        later.iter().for_each(|sample| own.note(sample.shape, sample.at_ms));
+        for sample in later.iter().filter(|sample| !member.is_subscribing(sample.at_ms)) {
+            own.note(sample.shape, sample.at_ms);
+        }
         // A replay may reach further back than the reference's frames: it is the burst that ends with the newest of their kind.
         let newest = |shape: Shape| with.reference.iter().rev().find(|sample| sample.shape == shape);
         let replay_end = later.iter().take(PREAMBLE_FRAMES_MAX as usize).position(|sample| {
@@ -53,10 +71,11 @@ impl<P> Merge<P> {
                 position < end && sample.shape == later[end].shape && sample.at_ms + BURST_MS >= later[end].at_ms
             })
         };
-        let is_young = |sample: &FrameSample| sample.at_ms < member.opened_ms + self.options.span_ms;
+        let is_young = |sample: &FrameSample| member.is_young(sample.at_ms, self.options.span_ms);
         let is_live = |(position, sample): &(usize, &FrameSample)| {
             let recurs = self.kinds.contains(sample.shape) || own.contains(sample.shape);
             match known.get(&sample.fingerprint) {
+                _ if control.contains(&sample.shape) => false,
                 Some(at_ms) => !is_young(sample) && sample.at_ms > at_ms + SILENCE_MS,
                 None => !is_young(sample) || recurs && !is_replayed(*position, sample),
             }
@@ -64,24 +83,36 @@ impl<P> Merge<P> {
         later.iter().enumerate().filter(is_live).map(|(_, sample)| *sample).collect()
     }
 
-    /// Notes that the reference is silent although the feed is not. That holds until its next frame.
+    /// Notes whether the reference is silent although the feed is not.
     pub(super) fn check_reference(&mut self, side: Side) {
-        let Some(other) = self.members[side.other().index()].as_ref().filter(|other| other.live) else { return };
-        let (next_index, silence_ms) = (other.next_index, self.options.reference_silence_ms_max);
-        if self.now_ms < other.last_frame_ms + silence_ms {
-            return;
+        let silent_since_ms = match self.guess(20) {
+            Some(guess) => (guess == 0).then_some(self.now_ms),
+            None => self.reference_silent_since_ms(side),
+        };
+        if let Some(joining) = self.joining_mut(side) {
+            joining.reference_silent_since_ms = silent_since_ms;
         }
-        let Some(with) = self.compare_with(side, ReferenceSource::Other) else { return };
+    }
+
+    fn reference_silent_since_ms(&self, side: Side) -> Option<u64> {
+        let other = self.members[side.other().index()].as_ref().filter(|other| other.live)?;
+        let silence_ms = self.options.reference_silence_ms_max;
+        let is_starting = other.has_marks && other.ready_ms().is_some_and(|ready_ms| self.now_ms < ready_ms);
+        let with = self.compare_with(side, ReferenceSource::Other).filter(|_| !is_starting)?;
+        let last_news_ms = self.last_news_ms(side, &with);
+        if self.now_ms < last_news_ms + silence_ms {
+            return None;
+        }
         let unanswered = self.unanswered(side, &with);
-        let (Some(first), Some(last)) = (unanswered.first(), unanswered.last()) else { return };
+        let (first, last) = (unanswered.first()?, unanswered.last()?);
+        // Frames that merely arrived late, as through a slow relay, do not show that the feed has gone on.
+        if last.sent_after_ms < last_news_ms + SKEW_MS {
+            return None;
+        }
         let pause_ms = with.reference.windows(2).map(|two| two[1].at_ms.saturating_sub(two[0].at_ms)).max();
         let timeout_ms = (pause_ms.unwrap_or(0) * 3 / 2).min(SILENCE_TIMEOUT_MS_MAX).max(silence_ms);
         let is_overdue = self.watch.read_until_ms(timeout_ms).is_some_and(|read_ms| read_ms >= first.at_ms);
-        if (last.at_ms >= first.at_ms + silence_ms || is_overdue)
-            && let Some(joining) = self.joining_mut(side)
-        {
-            joining.silent_reference = Some(next_index);
-        }
+        (last.at_ms >= first.at_ms + silence_ms || is_overdue).then_some(last_news_ms)
     }
 
     /// Returns whether to switch to a joining subscription that has no reference. The switch waits for its first live
@@ -89,12 +120,15 @@ impl<P> Merge<P> {
     pub(super) fn is_switch_due(&mut self, side: Side) -> bool {
         let (now_ms, has_reference) = (self.now_ms, self.has_reference(side));
         let has_past = self.ended.is_some() || self.aligned_mut(side.other()).is_some();
-        let Some(MergeInput { stage: AlignmentState::Joining(joining), live, opened_ms, .. }) =
-            &mut self.members[side.index()]
+        if let Some(guess) = self.guess(8) {
+            return !has_reference && guess == 0;
+        }
+        let ready_ms = self.members[side.index()].as_ref().and_then(MergeInput::ready_ms);
+        let Some(MergeInput { stage: AlignmentState::Joining(joining), live, .. }) = &mut self.members[side.index()]
         else {
             return false;
         };
-        let is_subscribed = *live && now_ms >= *opened_ms + SUBSCRIBE_MS;
+        let is_subscribed = *live && ready_ms.is_some_and(|ready_ms| now_ms >= ready_ms);
         if has_reference || joining.len() == 0 && !is_subscribed {
             joining.no_reference_since_ms = None;
             return false;
@@ -103,7 +137,7 @@ impl<P> Merge<P> {
             return true;
         }
         let is_started =
-            !*live || is_subscribed || joining.len() >= BUSY_FRAMES || joining.silent_reference.is_some() || {
+            !*live || is_subscribed || joining.len() >= BUSY_FRAMES || joining.reference_silent_since_ms.is_some() || {
                 let mut own = Recurring::default();
                 joining.samples().any(|sample| {
                     own.note(sample.shape, sample.at_ms);
@@ -123,30 +157,67 @@ impl<P> Merge<P> {
         if let Some(alignment) = self.find_continuation(side).filter(|_| !self.options.has(MergeBug::NoAlignment)) {
             return self.align(side, alignment);
         }
+        self.update_ledger();
         let (found, known) = self.find_resume(side);
-        let notices = self.switch_notices(side, found);
-        let is_silent = self.members[side.other().index()].as_ref().is_some_and(MergeInput::is_live_and_aligned);
-        let first_ms = self.joining(side).and_then(Joining::first_ms).unwrap_or(self.now_ms);
-        if is_silent && !self.options.has(MergeBug::NoAlignment) {
+        let begins_stream = !self.ledger.has_begun() || self.is_starting(side);
+        let Some(joining) = self.joining(side) else { return };
+        let first_ms = joining.first_ms().unwrap_or(self.now_ms);
+        let has_doubt = found.is_ambiguous || joining.lags;
+        if self.members[side.other().index()].as_ref().is_some_and(MergeInput::is_live_and_aligned)
+            && !self.options.has(MergeBug::NoAlignment)
+        {
+            self.distrust(side.other(), joining.reference_silent_since_ms.unwrap_or(self.now_ms));
             self.unalign(side.other(), false);
         }
         let slot = self.window.open_slot(first_ms);
         self.window.close_for(slot, |_, _| true);
-        let Some((_, _, joining)) = self.assign_slot(side, slot, self.window.next_ordinal()) else { return };
-        notices.into_iter().for_each(|notice| self.notify(notice));
+        let Some((subscription, _, joining)) = self.assign_slot(side, slot, self.window.next_ordinal()) else { return };
         self.watch.reset_skew(None, self.now_ms);
         self.update_active_sides(first_ms);
+
+        if found.duplicates_max > 0 {
+            self.notify(Notice::MayDuplicate { subscription, frames: found.duplicates_max });
+        }
+        if has_doubt {
+            // Frames near the switch may be written twice, which only a gap event can say.
+            self.ledger.retract(found.last_ms.saturating_sub(2 * SKEW_MS).max(first_ms).min(found.last_ms));
+            self.ledger.discarded(subscription, found.last_ms);
+        }
+        let after_frames = joining.received();
+        let frames = self.skip_to_resume_point(side, joining, found, &known);
+        if begins_stream && !self.ledger.has_discarded(subscription) {
+            self.ledger.link(subscription, first_ms);
+            self.notify(Notice::AlignedByFiat { subscription, last_before_ms: None, first_after_ms: first_ms });
+        } else if self.options.has(MergeBug::NoAlignment) || self.options.has(MergeBug::NoGaps) {
+            self.ledger.link(subscription, self.now_ms);
+        } else if self.ledger.can_continue(subscription) {
+            self.notify(Notice::Aligned { subscription, after_frames });
+        }
+        self.ledger.update(self.position());
+        self.before_writing(subscription);
+        self.replay(side, frames);
+    }
+
+    /// Settles the frames that precede the resume point or replay written messages, and returns the others.
+    fn skip_to_resume_point(
+        &mut self,
+        side: Side,
+        joining: Joining<P>,
+        found: Resume,
+        known: &HashMap<(Fingerprint, u64), RingFrame>,
+    ) -> Vec<(FrameSample, Frame<P>)> {
+        let from = self.guess(joining.len() + 1).unwrap_or(found.from);
         let mut frames = Vec::new();
         for (position, (sample, frame)) in joining.into_frames().into_iter().enumerate() {
             match known.get(&(frame.fingerprint, sample.content)).or_else(|| known.get(&(frame.fingerprint, 0))) {
-                _ if position < found.from => self.discard(side, &frame, DiscardReason::Passive),
+                _ if position < from => self.discard(side, &frame, sample.at_ms, DiscardReason::Passive),
                 Some(past) if position < found.replay_until => {
                     self.copy_before_cut(side, &frame, RingFrame { index: frame.index, at_ms: sample.at_ms, ..*past });
                 }
                 _ => frames.push((sample, frame)),
             }
         }
-        self.replay(side, frames);
+        frames
     }
 
     /// Compares the joining subscription with the subscription that delivered last. Also returns that one's frames by fingerprint and
@@ -160,34 +231,8 @@ impl<P> Merge<P> {
         let keyed =
             |(past, sample): (&RingFrame, &FrameSample)| [0, sample.content].map(|of| ((past.fingerprint, of), *past));
         let known = with.frames().zip(&with.reference).flat_map(keyed).collect();
-        (resume(&with.pair, last_ms, ASSUMED_SKEW_MS), known)
-    }
-
-    /// Rule 3: a gap from the end of coverage to the joining subscription's first frame, unless the joining subscription was subscribed
-    /// before coverage ended and received nothing near the switch.
-    fn switch_notices(&self, side: Side, found: Resume) -> Vec<Notice> {
-        let Some((member, joining)) = self.members[side.index()].as_ref().zip(self.joining(side)) else {
-            return Vec::new();
-        };
-        let (subscription, first_ms) = (member.id, joining.first_ms().unwrap_or(self.now_ms));
-        let covered_ms = self.covered_until_ms.filter(|_| !self.is_starting(side));
-        let subscribed_ms = member.opened_ms + SUBSCRIBE_MS;
-        let is_proven = covered_ms.is_some_and(|ms| subscribed_ms <= ms) && subscribed_ms <= member.last_frame_ms;
-        if is_proven && !found.is_ambiguous && !joining.lags
-            || self.options.has(MergeBug::NoAlignment)
-            || self.options.has(MergeBug::NoGaps)
-        {
-            return vec![Notice::Aligned { subscription, after_frames: joining.received() }];
-        }
-        let skipped_ms = joining.samples().take(found.from.max(found.replay_until)).last().map(|sample| sample.at_ms);
-        let (last_before_ms, first_after_ms) = match covered_ms {
-            Some(ms) if first_ms <= ms => (Some(ms.saturating_sub(2 * ASSUMED_SKEW_MS).max(first_ms)), ms),
-            other => (other, first_ms),
-        };
-        let first_after_ms = first_after_ms.max(skipped_ms.unwrap_or(0));
-        let duplicates = Notice::MayDuplicate { subscription, frames: found.duplicates_max };
-        let gap = Notice::AlignedByFiat { subscription, last_before_ms, first_after_ms };
-        (found.duplicates_max > 0).then_some(duplicates).into_iter().chain([gap]).collect()
+        let silent_since_ms = self.joining(side).and_then(|joining| joining.reference_silent_since_ms);
+        (resume(&with.pair, last_ms.min(silent_since_ms.unwrap_or(u64::MAX)), SKEW_MS), known)
     }
 
     /// Returns whether the stream's first subscription still awaits its first live message, so coverage has not begun.
@@ -202,12 +247,6 @@ impl<P> Merge<P> {
         })
     }
 
-    /// Returns whether the subscription that was switched to may still be in its preamble, so the gap's end is unknown.
-    pub(super) fn is_resuming(&self, member: &MergeInput<P>) -> bool {
-        let is_early = self.now_ms < member.opened_ms + SUBSCRIBE_MS && member.next_index <= BUSY_FRAMES as u64;
-        is_early && !self.members.iter().all(|member| member.as_ref().is_some_and(MergeInput::is_live_and_aligned))
-    }
-
     /// Returns an aligned subscription to the joining state. With `lags`, its next frames are treated as a backlog.
     pub(super) fn unalign(&mut self, side: Side, lags: bool) {
         let mut joining = Joining::new(&self.options, self.now_ms);
@@ -219,6 +258,7 @@ impl<P> Merge<P> {
         };
         let (subscription, held) = (member.id, std::mem::take(&mut member.held));
         member.probation = None;
+        member.unconfirmed_repeat = None;
         self.window.close_slot(aligned.slot);
         self.watch.lost(side);
         self.notify(Notice::AlignmentLost { subscription });

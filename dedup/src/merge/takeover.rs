@@ -9,9 +9,9 @@ use std::ops::Range;
 use super::Merge;
 use crate::alignment::skipped;
 use crate::bug::MergeBug;
-use crate::evidence::{ASSUMED_SKEW_MS, SUBSCRIBE_MS};
 use crate::fingerprint::BuildFoldingHasher;
 use crate::joining::Joining;
+use crate::ledger::{ALLOWANCE_MS, SKEW_MS};
 use crate::member::{Aligned, AlignmentState, EndedSubscription, MergeInput, Side};
 use crate::overlap::{NEAR_RECORDS, Overlap, overlap};
 use crate::retention::{RemainingSubscription, RetainedFrames, RetentionParts};
@@ -157,10 +157,10 @@ impl<P> Merge<P> {
                 Overlap::Timed(resume) => {
                     let opened_ms =
                         current.filter(|own| own.id == held.id && own.connected).and_then(|own| own.first_ms);
-                    let is_subscribed = opened_ms.is_some_and(|ms| ms + SUBSCRIBE_MS <= written_ms.min(last_ms));
+                    let is_subscribed = opened_ms.is_some_and(|ms| ms + ALLOWANCE_MS <= written_ms.min(last_ms));
                     handover.is_continuous = is_only && is_subscribed && !resume.is_ambiguous;
                     handover.duplicates_max += resume.duplicates_max;
-                    (BTreeSet::new(), first_ms.max(written_ms.saturating_sub(2 * ASSUMED_SKEW_MS)))
+                    (BTreeSet::new(), first_ms.max(written_ms.saturating_sub(2 * SKEW_MS)))
                 }
             };
             let (earliest_ms, latest_ms) = handover.doubt_ms.unwrap_or((from_ms, skipped_ms));
@@ -213,7 +213,11 @@ impl<P> Merge<P> {
             self.window.close_slot(slot);
         }
         if let Some(current) = current {
+            let id = current.id;
             self.replay_own(current, own, matchable, times);
+            // Unless the caller knows better, the subscription continues the topic.
+            self.open_claim(Side::Own);
+            self.ledger.link(id, self.now_ms);
         }
     }
 
@@ -231,8 +235,6 @@ impl<P> Merge<P> {
         matchable: &MatchableRecords,
         times: TakeoverTimes,
     ) {
-        // If the connection is down now, a gap begins here at the latest.
-        self.covered_until_ms = Some(self.now_ms);
         if current.history.is_empty() && !current.was_aligned {
             // There is no evidence of its position, or that it is subscribed.
             let member = MergeInput::new(
@@ -262,7 +264,7 @@ impl<P> Merge<P> {
             };
             ring.push(RingFrame { fingerprint, ordinal, index, at_ms });
         }
-        self.window.advance(slot, self.now_ms);
+        self.window.advance(slot, self.now_ms, self.now_ms);
         self.window.set_live(slot, current.connected);
         let member = MergeInput::new(
             current.id,
@@ -278,17 +280,17 @@ impl<P> Merge<P> {
     /// Backdates the start of a possible gap; call it right after a takeover. `own_ms` is when this node's subscription last
     /// delivered, and `others_ms` is the time up to which the former owner's frames are in the topic. `None` means unknown.
     pub fn delivered_until(&mut self, own_ms: Option<u64>, others_ms: Option<u64>) {
-        if let Some(last_ms) = own_ms.max(others_ms).filter(|last_ms| *last_ms < self.now_ms) {
-            self.covered_until_ms = self.covered_until_ms.map(|_| last_ms);
+        if let Some(last_ms) = own_ms.max(others_ms) {
+            self.ledger.retract(last_ms);
         }
         if let Some(others_ms) = others_ms {
-            self.watch.backdate_solo(Side::Own, others_ms);
+            self.own_is_alone_since(others_ms);
         }
     }
 
     fn replay_one(&mut self, slot: Slot, frame: Frame<P>, times: TakeoverTimes) -> u64 {
         let (content, at_ms) = (self.content_of(&frame), times.local_ms((self.inspector.received_ms)(&frame.payload)));
-        self.window.advance(slot, at_ms);
+        self.window.advance(slot, at_ms, at_ms);
         if !self.options.has(MergeBug::DedupOff)
             && let Some(sighting) = self.window.claim(slot, frame.fingerprint, content, self.now_ms)
         {

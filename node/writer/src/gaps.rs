@@ -1,4 +1,6 @@
 //! Gap detection: time ranges that no subscription covered, and sequence numbers that are missing.
 
-pub(crate) mod coverage;
+pub(crate) mod clock;
+pub(crate) mod log;
+pub(crate) mod messages;
 pub(crate) mod sequence;

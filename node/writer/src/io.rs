@@ -79,8 +79,7 @@ pub enum Input {
         stream: StreamId,
         since_ms: u64,
     },
-    /// The stream's records end shortly after this pause in their receive times (Unix ms). Sent before
-    /// [`Input::Opened`]. If the former owner was frozen then, the later records are older than their times say.
+    /// Has no effect: [`Fact::TopicCompleteThrough`](crate::Fact::TopicCompleteThrough) says where a gap begins.
     TopicPause {
         stream: StreamId,
         received_ms: std::ops::Range<u64>,

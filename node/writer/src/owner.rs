@@ -4,20 +4,21 @@ mod answers;
 mod backfill;
 mod batch;
 pub(crate) mod holdback;
+pub(crate) mod ledger;
 mod local_secondary;
 pub(crate) mod outbox;
 pub(crate) mod recent_commits;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use twinfeed_dedup::{Delivery, FrameCounts, Merge, MessageIdentity, Notice, Observed, Side, SubscriptionId};
+use twinfeed_dedup::{Delivery, FrameCounts, Merge, MessageIdentity, Observed, Side, SubscriptionId};
 
 use crate::{
     Epoch, NodeId, StreamId,
     comparison::sampler::DifferenceSampler,
-    gaps::coverage::{Coverage, Gap},
+    gaps::clock::LedgerClock,
     gaps::sequence::SequenceOrder,
-    io::{Now, Offsets},
+    io::Offsets,
     owner::holdback::{HoldBackQueue, PayloadRequest, RelayItem},
     owner::outbox::Outbox,
     owner::recent_commits::RecentCommits,
@@ -25,6 +26,7 @@ use crate::{
     relay::{OwnerMessage, StandbyMessage},
     settings::StreamSettings,
     stream::payload::{self, Payload},
+    subscription::known_marks::KnownMarks,
 };
 
 /// Time without a session after which a standby is forgotten. It must then join as a new one.
@@ -53,9 +55,11 @@ pub(crate) struct StreamOwner {
     committed_ahead: BTreeSet<u64>,
     /// Maximum payload size that Kafka accepts.
     pub(crate) payload_bytes_max: usize,
-    pub(crate) coverage: Coverage,
-    /// The gap before this owner began, which counts unless its first subscription replays the end of the topic.
-    pub(crate) unproven: Option<Gap>,
+    pub(crate) clock: LedgerClock,
+    /// Maximum number of messages that are duplicated around the next gap.
+    pub(crate) duplicates_max: u64,
+    /// Marks of this node's subscription that follow frames which `order` holds back.
+    waiting_marks: KnownMarks,
     answerable: Option<Box<answers::Answerable>>,
     /// The merge's counters as they were last reported.
     counted: FrameCounts,
@@ -98,6 +102,11 @@ struct StandbyPeer {
     session: OwnerSessionState,
     asked_at_ms: u64,
     question_due: bool,
+    /// The standby supplies marks.
+    has_marks: bool,
+    mark_wanted_ms: Option<u64>,
+    /// What the last ledger message of this session was made from.
+    ledger_sent: Option<(Option<u64>, Option<u64>, u64)>,
 }
 
 /// The state of the relay session with the standby.
@@ -156,8 +165,9 @@ impl StreamOwner {
             was_aborted: false,
             committed_ahead: BTreeSet::new(),
             payload_bytes_max,
-            coverage: Coverage::default(),
-            unproven: None,
+            clock: LedgerClock::default(),
+            duplicates_max: 0,
+            waiting_marks: KnownMarks::default(),
             answerable: (settings.merge.delivery == Delivery::Distributed).then(Box::default),
             counted: FrameCounts::default(),
             differences: DifferenceSampler::default(),
@@ -195,6 +205,7 @@ impl StreamOwner {
     pub(crate) fn own_subscription(&mut self, subscription: Option<SubscriptionId>, now_ms: u64) {
         self.end_waits(now_ms);
         self.own = subscription;
+        self.waiting_marks = KnownMarks::default();
         self.merge.own_subscription(subscription, now_ms);
     }
 
@@ -217,16 +228,15 @@ impl StreamOwner {
             frame.index = self.merge.next_index(frame.subscription).unwrap_or(frame.index);
             self.frame(Side::Own, frame, now_ms);
         }
+        self.apply_waiting_marks(now_ms);
     }
 
     fn frame(&mut self, side: Side, frame: twinfeed_dedup::Frame<Payload>, now_ms: u64) {
-        let (subscription, received_at_ns) = (frame.subscription, frame.payload.received_at_ns);
+        let received_at_ns = frame.payload.received_at_ns;
         self.differences.sample(side, &frame, now_ms);
-        self.coverage.received(side, &frame);
+
         let observed = self.merge.frame(frame, now_ms);
-        if matches!(observed, Observed::Fresh | Observed::Duplicate) {
-            self.coverage.written(subscription, 0);
-        }
+
         if let Some(answerable) = self.answerable.as_mut().filter(|_| observed == Observed::Duplicate) {
             answerable.duplicate(received_at_ns);
         }
@@ -242,44 +252,6 @@ impl StreamOwner {
     pub(crate) fn take_counts(&mut self) -> (FrameCounts, FrameCounts) {
         let now = self.merge.counts();
         (std::mem::replace(&mut self.counted, now), now)
-    }
-
-    /// Returns the merge's notices since the last call, and any newly known gap.
-    pub(crate) fn take_notices(&mut self, now: Now) -> (Vec<Notice>, Option<Gap>) {
-        let (mut notices, mut duplicates_max) = (self.merge.take_notices(), 0);
-        notices.retain(|notice| match *notice {
-            Notice::AlignedByFiat { subscription, first_after_ms, .. } if self.unproven.is_some() => {
-                let (gap, to_ms) = (self.unproven.take().unwrap_or_default(), now.wall_ms_at(first_after_ms));
-                self.coverage.open(Gap { to_ms: to_ms.max(gap.to_ms), subscription: Some(subscription), ..gap }, None);
-                false
-            }
-            Notice::MayDuplicate { frames, .. } => {
-                duplicates_max = frames;
-                false
-            }
-            Notice::AlignedByFiat { subscription, last_before_ms: Some(from_ms), first_after_ms } => {
-                let (from_ms, to_ms) =
-                    (self.coverage.received_by(now.wall_ms_at(from_ms)), now.wall_ms_at(first_after_ms));
-                self.coverage.open(Gap { from_ms, to_ms, duplicates_max, subscription: Some(subscription) }, None);
-                false
-            }
-            Notice::Aligned { subscription, .. } | Notice::AlignedByFiat { subscription, .. } => {
-                self.unproven = None;
-                self.coverage.written(subscription, now.wall_ms());
-                true
-            }
-            Notice::Unproven { .. } => self.resubscription.is_none(),
-            _ => true,
-        });
-        if notices.iter().any(|notice| matches!(notice, Notice::Aligned { .. }))
-            && let Some(by_messages) = self.merge.is_aligned_by_messages()
-        {
-            self.coverage.aligned(by_messages, now.wall_ms());
-        }
-        if self.resubscription == Some(Resubscription::OwnerReconnects) && self.merge.status().own_aligned {
-            self.resubscription = None;
-        }
-        (notices, self.coverage.take_gap(now.wall_ms()))
     }
 
     /// Merges the standby's queued items whose payloads are now available, and requests missing payloads.
@@ -309,7 +281,12 @@ impl StreamOwner {
     fn merge_item(&mut self, item: RelayItem, now_ms: u64) {
         match item {
             RelayItem::Frame(frame) => self.frame(Side::Standby, frame, now_ms),
-            RelayItem::AllSent { .. } if self.has_local_secondary => {}
+            RelayItem::AllSent { .. } | RelayItem::Marks(_) if self.has_local_secondary => {}
+            RelayItem::Marks(marks) => {
+                for mark in marks.marks(now_ms) {
+                    self.merge.mark(SubscriptionId(marks.subscription), mark, now_ms);
+                }
+            }
             RelayItem::AllSent { asked_at_ms } => self.merge.caught_up(Side::Standby, asked_at_ms),
             RelayItem::Subscription(subscription) => {
                 if subscription.is_some() {
@@ -317,6 +294,9 @@ impl StreamOwner {
                 }
                 if let Some(standby) = self.standby.as_mut().filter(|standby| standby.subscription != subscription) {
                     standby.subscription = subscription;
+                    if !self.has_local_secondary {
+                        self.merge.expect_marks(Side::Standby, standby.has_marks);
+                    }
                     self.merge.standby_subscription(subscription, now_ms);
                 }
             }
@@ -344,6 +324,7 @@ impl StreamOwner {
         self.forget_held_back();
         if let Some(known) = self.standby.as_mut().filter(|standby| standby.incarnation == incarnation) {
             known.outbox.rewind();
+            known.ledger_sent = None;
             known.session = OwnerSessionState::Greeting;
             return false;
         }
@@ -358,6 +339,9 @@ impl StreamOwner {
             session: OwnerSessionState::Greeting,
             asked_at_ms: 0,
             question_due: false,
+            has_marks: false,
+            mark_wanted_ms: None,
+            ledger_sent: None,
         });
         true
     }
@@ -451,6 +435,7 @@ impl StreamOwner {
     pub(crate) fn tick(&mut self, now_ms: u64) {
         self.differences.tick(&self.merge, &self.identity, now_ms);
         self.number_messages();
+        self.request_standby_mark(now_ms);
         let is_lost = |standby: &StandbyPeer| {
             let silent = matches!(standby.session, OwnerSessionState::Ended { since_ms } if now_ms.saturating_sub(since_ms) > STANDBY_SILENT_MAX_MS);
             silent || standby.outbox.overflowed()

@@ -4,6 +4,7 @@
 
 mod buffer_full;
 mod counts;
+mod gaps;
 mod kafka;
 mod local_secondary;
 pub(crate) mod meter;
@@ -20,9 +21,10 @@ use self::{kafka::KafkaCondition, spill::SpillEventState};
 use crate::{
     Epoch,
     comparison::sampler::DifferenceSampler,
+    completeness::GapCause,
     event::Event,
     frame::EndKind,
-    gaps::coverage::Gap,
+    gaps::log::GapLog,
     io::{Now, Remedy, SkippedMessages, WriterFailure},
     owner::StreamOwner,
     record::OutRecord,
@@ -53,6 +55,8 @@ pub(crate) struct StreamReporter {
     is_distributed: bool,
     report: WriterReport,
     events: Vec<Event>,
+    /// The reported gaps that the topic does not show yet.
+    pub(crate) gaps: GapLog,
     latency: Latency,
     quantiles_at_ms: u64,
     rate: Rate,
@@ -121,6 +125,7 @@ impl StreamReporter {
             },
             initial_counters: tally,
             events: Vec::new(),
+            gaps: GapLog::default(),
             quantiles_at_ms: 0,
             latency: Latency::default(),
             rate: Rate::default(),
@@ -193,6 +198,10 @@ impl StreamReporter {
                 tally: self.lasting_counters().into(),
                 ..WriterReport::default()
             };
+            if role == Role::Standby {
+                self.gaps = GapLog::default();
+            }
+            self.gaps.begin_epoch();
             self.rate = Rate::default();
             self.latency = Latency::default();
             self.stall = Stall::default();
@@ -236,30 +245,6 @@ impl StreamReporter {
                 .to_owned()
         };
         self.event("takeover.started", message, &[("redundant", redundant.to_string())], now);
-    }
-
-    pub(crate) fn gap(&mut self, gap: Gap, now: Now) {
-        let Gap { from_ms, to_ms, duplicates_max, subscription } = gap;
-        self.count_gap(now);
-        let mut text = format!(
-            "no subscription is known to have covered the feed {}: messages may be missing",
-            between(from_ms, to_ms)
-        );
-        let mut attributes = Vec::from(bounds(from_ms, to_ms));
-        attributes.extend(subscription.map(|id| ("subscription", format!("{:016x}", id.0))));
-        if duplicates_max > 0 {
-            text += &format!(
-                "; the subscriptions could not be aligned, so at most {duplicates_max} messages are duplicated if their skew is within \
-                 500 ms; if copies differ in some fields, set twinfeed.dedup.mode=fields"
-            );
-            attributes.push(("duplicates_max", duplicates_max.to_string()));
-        }
-        self.event("gap", text, &attributes, now);
-    }
-
-    fn count_gap(&mut self, now: Now) {
-        self.report.tally.gap_events += 1;
-        self.report.tally.last_gap_at_ms = now.wall_ms();
     }
 
     pub(crate) fn live(&mut self, epoch: Epoch, tail_records: usize, replayed: usize, now: Now) {
@@ -351,6 +336,8 @@ impl StreamReporter {
         self.report.tally.gap_messages += 1;
         self.report.tally.dropped[DropReason::Oversize as usize] += 1;
         self.oversize.add_one(record.received_at_ns);
+        let at_ms = record.received_at_ns / 1_000_000;
+        self.log_gap(GapCause::RecordRejected, at_ms, at_ms);
         self.stall.committed();
     }
 
@@ -462,6 +449,7 @@ impl StreamReporter {
             subscription(notice).map(|id| ("subscription", format!("{:016x}", id.0))).into_iter().collect();
         if let Notice::Unproven { from_ms, to_ms, .. } = notice {
             self.count_gap(now);
+            self.log_gap(GapCause::IncompleteSubscription, wall(*from_ms), wall(*to_ms));
             attributes.extend(bounds(wall(*from_ms), wall(*to_ms)));
         }
         self.event(kind, message, &attributes, now);
@@ -520,9 +508,11 @@ impl StreamReporter {
             (None, None) if status.own_aligned && status.standby_aligned && self.report.standby.is_some() => {
                 "each subscription has messages that the other lacks, or the standby's are not committed yet"
             }
-            (None, None) if !status.own_aligned => "the owner's subscription is down or not aligned yet",
+            (None, None) if !status.own_aligned => {
+                "the owner's subscription is down, or not subscribed and aligned yet"
+            }
             (None, None) if self.report.standby.is_none() => "no standby is relaying its subscription",
-            (None, None) => "the standby's subscription is down or not aligned yet",
+            (None, None) => "the standby's subscription is down, or not subscribed and aligned yet",
         };
         format!("{lacks}: another fault would lose data until both subscriptions keep up again")
     }

@@ -2,16 +2,18 @@
 //! relays nothing; see `second_standby`.
 
 pub(crate) mod kafka_probe;
+mod marks;
 mod second_standby;
 
 use std::{collections::VecDeque, ops::Range};
 
-use twinfeed_dedup::{Dropped, Fingerprint, Retention, SnapshotError, SubscriptionId};
+use twinfeed_dedup::{Dropped, Fingerprint, RecordId, Retention, SnapshotError, SubscriptionId, ToStandby};
 
-use self::second_standby::SecondStandby;
+use self::{marks::MarkRelay, second_standby::SecondStandby};
 use crate::{
     Epoch,
     frame::Frame,
+    gaps::messages::OwnerLedger,
     io::Offsets,
     relay::{OwnerMessage, StandbyMessage},
     report::FailoverReason,
@@ -65,6 +67,12 @@ pub(crate) struct StreamStandby {
     second_standby: SecondStandby,
     /// For how long a second standby's subscription has been behind the topic.
     late_ms: u64,
+    marks: MarkRelay,
+    pub(crate) owner_ledger: OwnerLedger,
+    /// The connection may still lack channels.
+    pub(crate) is_subscribing: bool,
+    /// When an owner last released a frame without naming a record for it.
+    pub(crate) discarded_at_ms: u64,
 }
 
 /// A pending answer to a `Question`. Due once all frames before `through` (subscription and index) have been sent.
@@ -124,6 +132,10 @@ impl StreamStandby {
             queue: live.map(QueuedSubscription::new).into_iter().collect(),
             second_standby: SecondStandby::default(),
             late_ms: 0,
+            marks: MarkRelay::default(),
+            owner_ledger: OwnerLedger::default(),
+            is_subscribing: false,
+            discarded_at_ms: 0,
         }
     }
 
@@ -134,6 +146,7 @@ impl StreamStandby {
         self.received_through = 0;
         self.session = StandbySessionState::None;
         self.retention.new_owner();
+        self.owner_ledger.mark_wanted_ms = None;
     }
 
     /// Switches to a new owner with a subscription whose position in the topic is known: it continues as `id`, from
@@ -152,7 +165,7 @@ impl StreamStandby {
 
     /// Returns whether losing the owner now would lose nothing.
     pub(crate) fn is_redundant(&self) -> bool {
-        self.retention.is_redundant() && self.late_ms == 0
+        self.retention.is_redundant() && self.late_ms == 0 && (self.retention.is_confirmed() || !self.is_subscribing)
     }
 
     /// Starts a relay session with the owner.
@@ -191,6 +204,7 @@ impl StreamStandby {
             }
             OwnerMessage::Question { asked_at_ms, subscription, behind_ms, away_ms } => {
                 self.away_until_ms = (away_ms > 0).then(|| now_ms.saturating_add(away_ms));
+                self.marks.note_owner_clock(asked_at_ms, now_ms);
                 if self.questions.len() < QUESTIONS_MAX {
                     self.questions.push_back((asked_at_ms, now_ms));
                 }
@@ -205,6 +219,10 @@ impl StreamStandby {
                 let expected = self.received_through + 1;
                 if number != expected {
                     return Err(OwnerProtocolError::Missing { expected, number });
+                }
+                if matches!(&message, ToStandby::Ack(ack) if ack.resolved.iter().any(|it| it.record == RecordId::UNKNOWN))
+                {
+                    self.discarded_at_ms = now_ms;
                 }
                 self.retention.receive(message).map_err(OwnerProtocolError::Damaged)?;
                 self.received_through = number;
@@ -240,6 +258,7 @@ impl StreamStandby {
             queued.end_announced = false;
         }
         self.session = StandbySessionState::Established;
+        self.marks = MarkRelay::default();
         // The owner knows none of this standby's subscriptions, so it numbers its messages from 1 again. Without a
         // reset they would be ignored as repeats: acks would be lost while offsets advance, and a takeover would write
         // frames again.
@@ -318,7 +337,7 @@ impl StreamStandby {
             self.queue.pop_front();
         }
         // Before later frames: on a busy feed the answer would otherwise never be sent.
-        if self.answer.as_ref().is_some_and(|answer| self.has_sent(answer)) {
+        if self.answer.as_ref().is_some_and(|answer| self.has_sent(answer.through)) {
             return self.answer.take().map(|PendingAnswer { asked_at_ms, .. }| StandbyMessage::AllSent { asked_at_ms });
         }
         if let Some((id, wanted)) = self.wanted.take() {
@@ -330,10 +349,10 @@ impl StreamStandby {
         Some(message)
     }
 
-    /// Returns whether every frame that had been read when the `Question` arrived has been sent.
-    fn has_sent(&self, answer: &PendingAnswer) -> bool {
+    /// Returns whether every frame before this subscription and index has been sent.
+    fn has_sent(&self, through: Option<(SubscriptionId, u64)>) -> bool {
         let Some(queued) = self.queue.front() else { return true };
-        match answer.through {
+        match through {
             // An earlier subscription has not been sent completely.
             Some((id, _)) if queued.id != id => !self.queue.iter().any(|queued| queued.id == id),
             Some((id, index)) => {

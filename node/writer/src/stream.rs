@@ -1,13 +1,15 @@
 //! One stream of a writer at this node: its phase, frame numbering and reporting. The writer owns the producer and the
 //! relay for all its streams, and decides when each stream may use them.
 //!
-//! This file handles feed and relay input and the tick. `roles` changes phases, `takeover` turns an initialised
+//! This file handles feed and relay input. `tick` runs the periodic checks, `ledger` routes marks,
+//! `roles` changes phases, `takeover` turns an initialised
 //! producer into a live owner, `local_secondary` runs the local secondary, `backfill` writes backfill and notices, `limit`
 //! enforces the buffer limit, `spilling` keeps a backlog on disk, and `reconciliation` reconciles that backlog with the topic
 //! in a takeover. `delivery` serves feeds that replay or distribute their messages.
 
 mod backfill;
 mod delivery;
+mod ledger;
 mod limit;
 mod local_secondary;
 pub(crate) mod payload;
@@ -16,10 +18,11 @@ mod reconcile;
 mod roles;
 mod spilling;
 mod takeover;
+pub(crate) mod tick;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use twinfeed_dedup::{FrameCounts, MergeStatus, Side};
+use twinfeed_dedup::{FrameCounts, MergeStatus};
 
 use self::{
     limit::BufferLimitState, local_secondary::LocalSecondary, reconcile::SpillReconciliation, spilling::CopySchedule,
@@ -28,7 +31,7 @@ use crate::{
     NodeId, StreamId,
     frame::{FeedEvent, Frame},
     gaps::sequence::SequenceOrder,
-    io::{CommittedBatch, ConnectionSnapshot, Now, RelayMessage, Remedy, SkippedMessages, WriterFailure},
+    io::{CommittedBatch, Now, RelayMessage, Remedy, SkippedMessages, WriterFailure},
     owner::recent_commits::RecentCommits,
     owner::{Resubscription, StreamOwner},
     record::OutRecord,
@@ -40,8 +43,9 @@ use crate::{
     stream::phase::StreamPhase,
     subscription::exclusive_session::{ExclusiveSessionDetector, Suspension},
     subscription::inbox::InboxProgress,
+    subscription::known_marks::KnownMarks,
     subscription::numbering::FrameNumbering,
-    subscription::reconnect::{ReconnectPolicy, SubscriptionLag},
+    subscription::reconnect::ReconnectPolicy,
     writer::batch_limit::SentBatch,
     writer::rng::SplitMix64,
 };
@@ -51,6 +55,11 @@ pub(crate) struct WriterStream {
     settings: StreamSettings,
     pub(crate) account: StreamReporter,
     numbering: FrameNumbering,
+    /// This node's connections supply marks, and these are the latest of the primary one.
+    has_marks: bool,
+    marks: KnownMarks,
+    #[cfg(feature = "faults")]
+    pub(crate) experiment: twinfeed_dedup::Experiment,
     phase: StreamPhase,
     inbox: InboxProgress,
     renewal: ReconnectPolicy,
@@ -73,25 +82,16 @@ pub(crate) struct WriterStream {
     committed_ns: Vec<u64>,
 }
 
-/// The actions that a stream's tick requests from the writer.
-#[derive(Debug, Default)]
-pub(crate) struct TickActions {
-    /// Probe whether Kafka can be reached.
-    pub(crate) probe_kafka: bool,
-    /// Reconnect this node's subscription, for this reason.
-    pub(crate) reconnect: Option<String>,
-    /// Suspend reconnects for this time; 0 lifts the suspension.
-    pub(crate) away_ms: Option<u64>,
-    /// A message for the second standby is due.
-    pub(crate) notify_second_standby: bool,
-}
-
 impl WriterStream {
     pub(crate) fn new(settings: StreamSettings) -> Self {
         Self {
             account: StreamReporter::new(&settings),
             settings,
             numbering: FrameNumbering::default(),
+            has_marks: false,
+            marks: KnownMarks::default(),
+            #[cfg(feature = "faults")]
+            experiment: twinfeed_dedup::Experiment::default(),
             phase: StreamPhase::Fenced,
             inbox: InboxProgress::default(),
             renewal: ReconnectPolicy::default(),
@@ -146,6 +146,7 @@ impl WriterStream {
     pub(crate) fn resubscribes(&mut self) {
         if let Some(owner) = self.owner() {
             owner.resubscription = Some(Resubscription::StandbyFirst);
+            owner.merge.set_resubscribing(true);
         }
     }
 
@@ -235,6 +236,9 @@ impl WriterStream {
     /// in flight.
     pub(crate) fn take_batch(&mut self, records_max: usize, bytes_max: usize, now: Now) -> bool {
         let StreamPhase::Owner(owner) = &mut self.phase else { return false };
+        let committed = owner.merge.committed_through();
+        let before_gap = self.account.gaps.next_boundary(committed).map_or(u64::MAX, |last| last - committed);
+        let records_max = records_max.min(usize::try_from(before_gap).unwrap_or(usize::MAX));
         let Some(oversize) = owner.take_batch(records_max, bytes_max, now.ms()) else { return false };
         oversize.iter().for_each(|record| self.account.record_skipped(record));
         if owner.in_flight.is_empty() {
@@ -251,8 +255,13 @@ impl WriterStream {
         bytes_max: usize,
         stamp: impl Fn(i64) -> i64,
         sent: &mut SentBatch,
+        now: Now,
     ) -> Option<Arc<Vec<OutRecord>>> {
-        Some(self.owner()?.send(bytes_max, stamp, sent))
+        let owner = self.owner()?;
+        let records = owner.send(bytes_max, stamp, sent);
+        let complete_through_ms = owner.complete_through_ms(now).unwrap_or(0);
+        self.account.gaps.send(records.last().map_or(0, |last| last.sequence), complete_through_ms);
+        Some(records)
     }
 
     pub(crate) fn committed(
@@ -265,6 +274,7 @@ impl WriterStream {
         let Some(owner) = self.owner() else { return };
         let records = owner.committed(offsets.iter().copied());
         self.account.committed(&records, Some(committed), now);
+        self.account.gaps.committed();
         unwritten.iter().for_each(|unwritten| self.account.unwritten(unwritten));
         self.account.delivers_again(now);
         self.release_spilled();
@@ -309,6 +319,7 @@ impl WriterStream {
         match event {
             FeedEvent::Opened { subscription, .. } => {
                 let id = self.numbering.opened(subscription);
+                self.marks = KnownMarks::default();
                 self.renewal.opened(now.ms());
                 self.exclusive.own_began(now.ms());
                 self.account.subscription_opened(subscription, now);
@@ -365,7 +376,7 @@ impl WriterStream {
         self.numbering.closed();
         match &mut self.phase {
             StreamPhase::Standby(standby) => standby.disconnected(),
-            StreamPhase::Initialising(init) => init.disconnected(now.wall_ms()),
+            StreamPhase::Initialising(init) => init.retention.disconnected(),
             StreamPhase::Owner(owner) => owner.own_subscription(None, now.ms()),
             StreamPhase::Fenced => {}
         }
@@ -489,8 +500,10 @@ impl WriterStream {
         if let StreamPhase::Owner(owner) = &mut self.phase {
             let (before, after) = owner.take_counts();
             self.account.merged(before, after);
-            let (notices, gap) = owner.take_notices(now);
-            gap.into_iter().for_each(|gap| self.account.gap(gap, now));
+            let (notices, gaps) = owner.take_notices(now);
+            for gap in gaps {
+                self.account.gap(gap, now);
+            }
             for notice in notices {
                 self.account.notice(&notice, now);
             }
@@ -498,83 +511,5 @@ impl WriterStream {
                 self.account.numbers(&reported, now);
             }
         }
-    }
-
-    // --- time ------------------------------------------------------------------------------------------------------
-
-    /// Runs the stream's periodic checks. `producing`: the writer's producer is initialised.
-    pub(crate) fn tick(
-        &mut self,
-        snapshot: &ConnectionSnapshot,
-        kafka_connected: bool,
-        producing: bool,
-        now: Now,
-    ) -> TickActions {
-        let (mut actions, mut away_until_ms) = (TickActions::default(), None);
-        let read_through_ms = self.inbox.tick(snapshot.waiting, now.ms());
-        match &mut self.phase {
-            StreamPhase::Owner(owner) => {
-                if producing && owner.in_flight.is_empty() {
-                    owner.merge.idle_flush(now.ms());
-                }
-                owner.merge.caught_up(Side::Own, read_through_ms);
-                self.account.owning(owner, producing, now);
-                owner.tick(now.ms());
-                actions.notify_second_standby =
-                    owner.recent_commits.as_mut().is_some_and(|commits| commits.tick(now.ms()));
-                owner.release(now.ms());
-                self.account.differing(&mut owner.differences, now);
-                let other_side = owner.standby_subscription().or(self.local_secondary.subscription());
-                let report = self.account.report();
-                let both_deliver = report.covered || report.local_secondary_covers();
-                let verdict = self.exclusive.tick(other_side, both_deliver, now.ms());
-                verdict.iter().for_each(|verdict| self.account.session_verdict(*verdict, now));
-                owner.suspend_ms = self.exclusive.suspend_ms(now.ms());
-            }
-            StreamPhase::Standby(standby) => {
-                actions.probe_kafka = standby.tick(read_through_ms, now.ms());
-                away_until_ms = standby.suspended_until_ms(now.ms());
-                self.account.standing(standby, now);
-                self.numbers
-                    .iter_mut()
-                    .for_each(|numbers| numbers.review(|| standby.retention.surplus().collect(), now.ms()));
-            }
-            StreamPhase::Initialising(init) => self.account.initialising(&init.retention, now),
-            StreamPhase::Fenced => {}
-        }
-        self.tick_local_secondary(snapshot.stand_in.as_deref(), now);
-        self.limit(now);
-        actions.away_ms = self.away.update(away_until_ms, now.ms());
-        actions.reconnect = self.reconnect_reason(now);
-        self.account.tick(&snapshot.subscription, kafka_connected, now);
-        actions
-    }
-
-    /// Returns a reason to reconnect this node's subscription: it has been behind the other for too long, or is too old.
-    fn reconnect_reason(&mut self, now: Now) -> Option<String> {
-        if self.must_resume {
-            return Some("the new owner resumes from the last committed record".to_owned());
-        }
-        let report = self.account.report();
-        let (keeps_up, for_ms) = match &self.phase {
-            StreamPhase::Owner(_) => (report.covered || report.local_secondary_covers(), report.lines.own_behind_ms),
-            StreamPhase::Standby(standby) => (report.redundant, standby.behind_ms()),
-            StreamPhase::Initialising(_) | StreamPhase::Fenced => (false, 0),
-        };
-        let lag = match for_ms {
-            0 if keeps_up => SubscriptionLag::KeepsUp,
-            0 => SubscriptionLag::Unknown,
-            for_ms => SubscriptionLag::Behind { for_ms },
-        };
-        if self.renewal.is_due(lag, self.settings.behind_ms_max, now.ms()) {
-            let why = format!(
-                "it has been behind the other subscription for {for_ms} ms (twinfeed.websocket.behind.timeout.ms)"
-            );
-            return Some(why);
-        }
-        let (age_ms_max, is_owner) = (self.settings.age_ms_max, matches!(self.phase, StreamPhase::Owner(_)));
-        self.renewal.is_old(lag, age_ms_max, is_owner, now).then(|| {
-            format!("it is older than {age_ms_max} ms, and the other subscription carries the stream (twinfeed.websocket.age.max.ms)")
-        })
     }
 }

@@ -2,5 +2,6 @@
 
 pub(crate) mod exclusive_session;
 pub(crate) mod inbox;
+pub(crate) mod known_marks;
 pub(crate) mod numbering;
 pub(crate) mod reconnect;

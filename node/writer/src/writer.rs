@@ -36,7 +36,7 @@ use crate::{
     io::{Input, KafkaNotice, Now, Output, RelayMessage, TickSnapshot},
     report::WriterReport,
     settings::StreamSettings,
-    stream::{TickActions, WriterStream},
+    stream::{WriterStream, tick::TickActions},
     writer::backoff::ProducerBackoff,
     writer::batch_limit::{BatchLimit, SentBatch},
     writer::commit_interval::CommitInterval,
@@ -101,6 +101,12 @@ pub struct Writer {
     /// the Kafka clients would be most of an idle writer's cost.
     has_read: bool,
     is_draining: bool,
+    /// This node's connections supply marks.
+    has_marks: bool,
+    /// The connections that the last tick has found should send a ping.
+    ping_requests: Vec<(StreamId, u64)>,
+    /// The time of the latest input.
+    now: Now,
     outputs: Vec<Output>,
 }
 
@@ -135,19 +141,21 @@ impl Writer {
             second_standby_queue: RoundRobin::default(),
             has_read: false,
             is_draining: false,
+            has_marks: false,
+            ping_requests: Vec::new(),
+            now: Now { us: 0, wall_ns: 0 },
             outputs: Vec::new(),
         }
     }
 
     /// Processes one input and returns the outputs, which must be executed in order.
     pub fn step(&mut self, input: Input, now: Now) -> Vec<Output> {
+        self.now = now;
         match input {
             Input::Assume(assigned) => self.assume(assigned, now),
             Input::Join(settings) => self.join(*settings, now),
             Input::Resumes { stream, since_ms } => self.with(stream, now, |stream, _| stream.resumes(since_ms)),
-            Input::TopicPause { stream, received_ms } => {
-                self.with(stream, now, |stream, _| stream.topic_paused(received_ms))
-            }
+            Input::TopicPause { .. } => {}
             Input::Configure(settings) => self.configure(*settings, now),
             Input::Revise { stream, revision } => self.with(stream, now, |stream, _| stream.revise(revision)),
             Input::Feeds { stream, feeds } => self.with(stream, now, |stream, _| stream.set_feeds(feeds)),
@@ -364,6 +372,7 @@ impl Writer {
         self.request_lookups(now);
         let producing = self.producer != WriterProducerState::None;
         let mut probe_kafka = false;
+        self.ping_requests.clear();
         for (id, connection) in &snapshot.lines {
             let mut actions = TickActions::default();
             self.with(*id, now, |stream, _| {
@@ -373,6 +382,7 @@ impl Writer {
                 self.second_standby_queue.add(*id);
             }
             probe_kafka |= actions.probe_kafka;
+            self.ping_requests.extend(actions.pings.into_iter().flatten().map(|socket| (*id, socket)));
             self.reconnect(*id, actions.reconnect);
             self.outputs.extend(actions.away_ms.map(|for_ms| Output::StayAway { stream: *id, for_ms }));
         }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use twinfeed_dedup::{Fingerprint, Frame, Merge, SubscriptionId};
 
-use crate::stream::payload::Payload;
+use crate::{gaps::messages::StandbyMarks, stream::payload::Payload};
 
 /// Time to wait for the owner's subscription before requesting a payload; after that the standby's is evidently the
 /// faster or the only one. Without other traffic, the timeout is noticed on the next tick.
@@ -25,6 +25,7 @@ pub(crate) enum RelayItem {
     Frame(Frame<Payload>),
     Subscription(Option<SubscriptionId>),
     AllSent { asked_at_ms: u64 },
+    Marks(StandbyMarks),
 }
 
 impl RelayItem {
@@ -62,7 +63,7 @@ impl HoldBackQueue {
             RelayItem::Frame(frame) => {
                 frame.payload.has_content() || merge.is_copy(frame.subscription, frame.fingerprint)
             }
-            RelayItem::Subscription(_) | RelayItem::AllSent { .. } => true,
+            RelayItem::Subscription(_) | RelayItem::AllSent { .. } | RelayItem::Marks(_) => true,
         }
     }
 
@@ -86,7 +87,7 @@ impl HoldBackQueue {
         self.next = match &item {
             RelayItem::Frame(frame) => Some((frame.subscription, frame.index + 1)),
             RelayItem::Subscription(Some(id)) => Some((*id, merge.next_index(*id).unwrap_or(1))),
-            RelayItem::Subscription(None) | RelayItem::AllSent { .. } => self.next,
+            RelayItem::Subscription(None) | RelayItem::AllSent { .. } | RelayItem::Marks(_) => self.next,
         };
         self.content_bytes += item.content_bytes();
         self.waiting.push_back((now_ms, item));
@@ -154,7 +155,7 @@ impl HoldBackQueue {
             RelayItem::Frame(frame) => {
                 frame.subscription == subscription && !frame.payload.has_content() && !is_here(frame.fingerprint)
             }
-            RelayItem::Subscription(_) | RelayItem::AllSent { .. } => false,
+            RelayItem::Subscription(_) | RelayItem::AllSent { .. } | RelayItem::Marks(_) => false,
         };
         let frames = self.waiting.iter().take(WANTED_MAX).take_while(|(_, item)| is_missing(item)).count() as u64;
         self.asked = Some((subscription, first_index + frames));

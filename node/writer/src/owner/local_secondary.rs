@@ -25,7 +25,8 @@ impl StreamOwner {
         self.standby.is_some()
     }
 
-    pub(crate) fn begin_local_secondary(&mut self) {
+    pub(crate) fn begin_local_secondary(&mut self, has_marks: bool) {
+        self.merge.expect_marks(Side::Standby, has_marks);
         self.merge.standby_joined();
         self.has_local_secondary = true;
     }

@@ -1,7 +1,7 @@
 //! Events for a full buffer: a paused feed, and dropped messages.
 
 use super::{StreamReporter, bounds};
-use crate::{io::Now, report::DropReason, reporting::texts::between};
+use crate::{completeness::GapCause, io::Now, report::DropReason, reporting::texts::between};
 
 impl StreamReporter {
     pub(crate) fn blocked(&mut self, is_blocked: bool, now: Now) {
@@ -27,6 +27,7 @@ impl StreamReporter {
         self.report.tally.gap_messages += messages;
         self.report.tally.dropped[DropReason::BufferFull as usize] += messages;
         self.dropped.add(messages, read_ms, "");
+        self.log_gap(GapCause::BufferFull, read_ms.0, read_ms.1);
     }
 
     /// Counts a message that a full standby dropped before its owner wrote it. `open` such messages are now unconfirmed.

@@ -1,7 +1,11 @@
 //! Events about the feed's sequence numbers.
 
 use super::{StreamReporter, bounds};
-use crate::{gaps::sequence::SequenceReport, io::Now};
+use crate::{
+    completeness::{GapCause, ReportedGap},
+    gaps::sequence::SequenceReport,
+    io::Now,
+};
 
 impl StreamReporter {
     /// Reports sequence numbers that are missing, or that have arrived after being reported missing.
@@ -10,6 +14,8 @@ impl StreamReporter {
         if reported.is_gap {
             self.count_gap(now);
         }
+        let gap = ReportedGap::new(reported.read_ms.0, reported.read_ms.1, GapCause::MissingNumbers);
+        self.gaps.add(ReportedGap { filled: !reported.is_gap, ..gap }, 0);
         let [from, to] = bounds(reported.read_ms.0, reported.read_ms.1);
         let attributes = [("count", reported.count.to_string()), ("numbers", reported.numbers.clone()), from, to];
         self.event(kind, reported.text.clone(), &attributes, now);

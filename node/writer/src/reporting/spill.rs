@@ -1,7 +1,7 @@
 //! Events about a stream's spill.
 
 use super::{StreamReporter, bounds};
-use crate::{io::Now, reporting::texts::between};
+use crate::{completeness::GapCause, io::Now, reporting::texts::between};
 
 /// Time for which a spill must be empty to count as ended: under a load that Kafka barely keeps up with, it flaps.
 const ENDED_MS: u64 = 5_000;
@@ -54,6 +54,7 @@ impl StreamReporter {
             return;
         }
         self.count_gap(now);
+        self.log_gap(GapCause::SpillDamaged, from_ms, to_ms);
         self.report.tally.gap_messages += messages;
         let when = between(from_ms, to_ms);
         let text =

@@ -5,7 +5,7 @@ use twinfeed_dedup::{Notice, Side, SubscriptionId};
 use crate::subscription::exclusive_session::SessionVerdict;
 
 /// Formats Unix milliseconds as RFC 3339.
-fn rfc3339(at_ms: u64) -> String {
+pub(crate) fn rfc3339(at_ms: u64) -> String {
     let time = i64::try_from(at_ms).ok().and_then(|at_ms| jiff::Timestamp::from_millisecond(at_ms).ok());
     format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX))
 }

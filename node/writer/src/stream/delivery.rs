@@ -4,7 +4,7 @@
 use twinfeed_dedup::{Delivery, Merge, RecordId, ToStandby};
 
 use super::{WriterStream, payload::INSPECTOR, phase::StreamPhase, takeover::TopicReading};
-use crate::{Epoch, gaps::coverage::Gap, io::Now, owner::StreamOwner, relay::OwnerMessage};
+use crate::{Epoch, io::Now, owner::StreamOwner, relay::OwnerMessage};
 
 impl WriterStream {
     pub(super) fn is_replayed(&self) -> bool {
@@ -12,13 +12,16 @@ impl WriterStream {
     }
 
     /// Makes the stream a live owner that reads again from the end of the topic, instead of using the frames that it holds.
-    /// `gap` is reported only if the feed does not replay from there.
-    pub(super) fn resume(&mut self, epoch: Epoch, reading: TopicReading, gap: Gap, now: Now) {
+    /// There is a gap from `through_ms` only if the feed does not replay from there.
+    pub(super) fn resume(&mut self, epoch: Epoch, reading: TopicReading, through_ms: u64, now: Now) {
         let TopicReading { found, tail_records } = reading;
         let mut merge = Merge::resume(self.settings.merge.clone(), epoch.0, found.tail);
         merge.inspect(INSPECTOR);
+        self.prepare_ledger(&mut merge);
         let mut owner = StreamOwner::new(epoch, &self.settings, merge, found.offsets, found.payload_bytes_max);
-        (owner.unproven, self.numbers) = (Some(gap), None);
+        let through_ms = owner.clock.inherit(through_ms, now);
+        owner.merge.continue_from(through_ms, false, through_ms);
+        self.numbers = None;
         self.must_resume = self.numbering.live().is_some();
         self.numbering.closed();
         self.account.live(epoch, tail_records, 0, now);

@@ -3,7 +3,7 @@
 //!
 //! This module decides when it opens, reconnects and closes; `owner::local_secondary` connects it to the merge.
 
-use twinfeed_dedup::SubscriptionId;
+use twinfeed_dedup::{Mark, SubscriptionId};
 
 use super::WriterStream;
 use crate::{
@@ -43,6 +43,11 @@ impl LocalSecondary {
         self.connection.as_ref().and_then(|connection| connection.numbering.live())
     }
 
+    /// Returns the id that the feed client gave its live connection.
+    pub(super) fn socket(&self) -> Option<u64> {
+        self.connection.as_ref().and_then(|connection| connection.numbering.socket())
+    }
+
     /// Marks the connection as outdated. It carries the stream while the primary reconnects, and reconnects afterwards.
     pub(super) fn configure(&mut self) {
         if let Some(connection) = &mut self.connection {
@@ -77,6 +82,16 @@ impl WriterStream {
         }
     }
 
+    /// Handles a mark, if it is the local secondary's.
+    pub(super) fn local_secondary_marked(&mut self, socket: u64, mark: Mark, now: Now) {
+        let connection = self.local_secondary.connection.as_mut().filter(|it| it.numbering.socket() == Some(socket));
+        let (StreamPhase::Owner(owner), Some(connection)) = (&mut self.phase, connection) else { return };
+        connection.inbox.consumed();
+        if owner.has_local_secondary() {
+            owner.merge.mark(SubscriptionId(socket), mark, now.ms());
+        }
+    }
+
     /// Opens, reconnects or closes the local secondary on each tick. `snapshot`: the snapshot of its connection.
     pub(super) fn tick_local_secondary(&mut self, snapshot: Option<&ConnectionSnapshot>, now: Now) {
         let StreamPhase::Owner(owner) = &mut self.phase else {
@@ -89,7 +104,7 @@ impl WriterStream {
             let since_ms = lacks_standby.then(|| self.local_secondary.no_standby_since_ms.unwrap_or(now.ms()));
             self.local_secondary.no_standby_since_ms = since_ms;
             if since_ms.is_some_and(|since_ms| now.ms().saturating_sub(since_ms) >= NO_STANDBY_MS_MIN) {
-                owner.begin_local_secondary();
+                owner.begin_local_secondary(self.has_marks);
                 self.account.local_secondary_opened(now);
                 self.local_secondary.connection = Some(SecondaryConnection::default());
                 self.local_secondary.order = Some(Output::ConnectStandIn(self.settings.stream));

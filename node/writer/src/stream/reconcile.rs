@@ -5,11 +5,10 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use twinfeed_dedup::{ReconciledSpill, SpillReconciler, SubscriptionId};
+use twinfeed_dedup::SpillReconciler;
 
 use super::{WriterStream, takeover::TopicReading};
 use crate::{
-    gaps::coverage::Gap,
     io::{Now, StreamTopicState},
     spill::{self, SegmentContents, SpilledFrame, UNWRITTEN_BYTES_MAX},
     stream::phase::{InitPhase, StreamPhase},
@@ -23,8 +22,6 @@ pub(super) struct SpillReconciliation {
     tail_records: usize,
     /// The sieve positions of each segment processed so far.
     seen: Vec<Range<u64>>,
-    /// The latest subscription of the retention seen on disk, and the receive time of its first frame.
-    began: Option<(SubscriptionId, u64)>,
     /// Receive time of the first frame left by an earlier role or process.
     left_from_ms: Option<u64>,
     /// For each damaged segment: the number of missing frames, and the range of their receive times.
@@ -43,15 +40,8 @@ impl WriterStream {
         let (tail_records, tail) = (found.tail.len(), std::mem::take(&mut found.tail));
         let reconciler = SpillReconciler::new(&init.retention, tail, found.last_received_at_ms.unwrap_or(0));
         let (seen, damaged) = (Vec::new(), Vec::new());
-        self.reconciliation = Some(Box::new(SpillReconciliation {
-            reconciler,
-            found,
-            tail_records,
-            seen,
-            began: None,
-            left_from_ms: None,
-            damaged,
-        }));
+        self.reconciliation =
+            Some(Box::new(SpillReconciliation { reconciler, found, tail_records, seen, left_from_ms: None, damaged }));
     }
 
     /// Cancels the reconciliation, as its view of the topic is obsolete.
@@ -94,8 +84,6 @@ impl WriterStream {
                 reconciliation.reconciler.observe_leftover(&frame, record, read_ms);
             } else if reconciliation.reconciler.observe_copy(&init.retention, &frame, read_ms) {
                 found += 1;
-                reconciliation.began.take_if(|(subscription, _)| *subscription != frame.subscription);
-                reconciliation.began.get_or_insert((frame.subscription, read_ms));
             }
         }
         reconciliation.seen.push(from..reconciliation.reconciler.position());
@@ -117,14 +105,14 @@ impl WriterStream {
         else {
             unreachable!("a spill is only reconciled in the Opening phase");
         };
-        let SpillReconciliation { reconciler, found, tail_records, seen, began, left_from_ms, damaged } =
-            *reconciliation;
-        let (live, last_ms) =
-            (self.numbering.live(), found.last_received_at_ms.or(left_from_ms).or(self.read_since_ms));
-        let gap = init.gap(last_ms, now.wall_ms());
+        let SpillReconciliation { reconciler, found, tail_records, seen, left_from_ms, damaged } = *reconciliation;
+        let through_ms = self.complete_through(&init, &found, now).or(left_from_ms).or(self.read_since_ms);
         let reconciled = reconciler.finish(&mut init.retention, |payload| payload.received_at_ns / 1_000_000);
-        let began = began.filter(|(subscription, _)| live == Some(*subscription) && init.lacking != live);
-        let gap = gap.map(|gap| on_disk(gap, &reconciled, began));
+        // Frames on disk that continue the topic without a hole are as good as written.
+        let through_ms = through_ms.map(|through_ms| match reconciled.whole_until_ms {
+            Some(whole_until_ms) => whole_until_ms,
+            None => through_ms.min(reconciled.doubt_from_ms.unwrap_or(u64::MAX)),
+        });
         let mut next = 1;
         for (segment, seen) in self.spill.segments.iter_mut().zip(seen) {
             let within = |kept: Range<u64>| kept.start - seen.start..kept.end - seen.start;
@@ -141,16 +129,8 @@ impl WriterStream {
         damaged.into_iter().for_each(|(missing, read_ms)| self.account.spill_damaged(missing, read_ms, now));
         self.account.spill_reconciled(reconciled.kept.len(), now);
         init.is_reconciled = true;
-        self.go_live(init, TopicReading { found, tail_records }, gap, now);
+        self.go_live(init, TopicReading { found, tail_records }, through_ms, now);
         // A standby may have sent `Hello` meanwhile.
         self.request_hello();
     }
-}
-
-/// Adjusts a gap for the frames on disk. `began`: the live subscription and its start time, if its start is on disk.
-fn on_disk(gap: Gap, reconciled: &ReconciledSpill, began: Option<(SubscriptionId, u64)>) -> Gap {
-    let doubt_from_ms = reconciled.doubt_from_ms.map_or(gap.from_ms, |from_ms| from_ms.min(gap.from_ms));
-    let from_ms = reconciled.whole_until_ms.unwrap_or(doubt_from_ms);
-    let to_ms = began.map_or(gap.to_ms, |(_, read_ms)| read_ms.max(gap.to_ms));
-    Gap { from_ms, to_ms: to_ms.max(from_ms), subscription: began.map(|(id, _)| id), ..gap }
 }

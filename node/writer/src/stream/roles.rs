@@ -63,7 +63,7 @@ impl WriterStream {
                 // node that was frozen finds seconds of them in its socket.
                 let is_older = retention.subscription().is_some();
                 let tail_from = if is_older { TailFrom::Recent(Offsets::new()) } else { TailFrom::End };
-                StreamPhase::Initialising(InitPhase::new(epoch, retention, tail_from, false))
+                StreamPhase::Initialising(InitPhase::new(epoch, retention, tail_from))
             }
             (StreamPhase::Owner(_) | StreamPhase::Fenced, AssignedRole::Standby { epoch }) => {
                 let retention = self.fresh_retention(entropy);
@@ -85,16 +85,25 @@ impl WriterStream {
         self.exclusive.begin(self.away.is_active(now.ms()), now.ms());
         let lacking = standby.lacking();
         let acked = standby.tail_offsets().cloned();
-        let StreamStandby { mut retention, received_at_ms, .. } = standby;
-        let was_aligned = retention.is_aligned();
+        let StreamStandby { mut retention, received_at_ms, discarded_at_ms, owner_ledger, .. } = standby;
         retention.owner_gone();
         // Records acked before the owner aligned a subscription may be among its frames, so read further back.
         let tail_from = match acked {
             Some(acked) if retention.has_position() || !retention.has_unaligned() => TailFrom::Offsets(acked),
             acked => TailFrom::Recent(acked.unwrap_or_default()),
         };
-        let init = InitPhase::new(epoch, retention, tail_from, redundant);
-        InitPhase { last_owner_message_ms: received_at_ms, lacking, was_aligned, ..init }
+        // Without redundancy, the gap of this takeover begins before these.
+        for gap in owner_ledger.unwritten.into_iter().filter(|_| redundant) {
+            self.account.gaps.add(gap, 0);
+        }
+        InitPhase {
+            redundant: retention.subscription().filter(|_| redundant),
+            last_owner_message_ms: received_at_ms,
+            discarded_at_ms,
+            lacking,
+            complete_through_ms: owner_ledger.complete_through_ms,
+            ..InitPhase::new(epoch, retention, tail_from)
+        }
     }
 
     fn settle_spill(&mut self, next: AssignedRole) {
@@ -134,9 +143,9 @@ impl WriterStream {
             // No ack covers the segments left by an earlier role or process.
             StreamPhase::Initialising(init) if self.spill.has_leftovers() => {
                 let acked = init.tail_from.offsets().cloned().unwrap_or_default();
-                (init.epoch, TailFrom::Recent(acked), init.redundant)
+                (init.epoch, TailFrom::Recent(acked), init.redundant.is_some())
             }
-            StreamPhase::Initialising(init) => (init.epoch, init.tail_from.clone(), init.redundant),
+            StreamPhase::Initialising(init) => (init.epoch, init.tail_from.clone(), init.redundant.is_some()),
             // A live owner holds everything itself, so nothing can be missing.
             StreamPhase::Owner(owner) => {
                 (Epoch(owner.epoch.0 + 1), TailFrom::Offsets(owner.offsets.as_ref().clone()), true)

@@ -1,13 +1,11 @@
 //! Takes one stream from an initialised producer to a live owner: in a first start, a takeover, or a recovery within
 //! the same epoch. All decisions that depend on the topic's tail are made here.
 
-use std::ops::Range;
-
-use twinfeed_dedup::{Merge, Side, TailRecord, TakeoverContinuity, TakeoverTimes};
+use twinfeed_dedup::{Confirmation, Mark, Merge, Retention, Side, TakeoverTimes};
 
 use super::WriterStream;
 use crate::{
-    gaps::coverage::{Coverage, Gap},
+    gaps::clock::LedgerClock,
     io::{Now, StreamTopicState, TailFrom},
     owner::StreamOwner,
     stream::payload::{INSPECTOR, Payload},
@@ -26,18 +24,11 @@ pub(super) struct TopicReading {
 }
 
 impl WriterStream {
-    /// Handles [`Input::TopicPause`](crate::Input::TopicPause).
-    pub(crate) fn topic_paused(&mut self, received_ms: Range<u64>) {
-        if let StreamPhase::Initialising(init) = &mut self.phase {
-            init.topic_pause = Some(received_ms);
-        }
-    }
-
     /// Resumes the stream from the state of its topic, once the producer is initialised.
     pub(crate) fn opened(&mut self, mut found: StreamTopicState, now: Now) {
         let init = if let StreamPhase::Initialising(init) = &self.phase { Some(init) } else { None };
-        let follows_preamble = init.is_some_and(|init| init.follows_preamble(&found.tail));
-        let resumes = self.is_replayed() && init.is_some_and(|init| !init.redundant) && !found.tail.is_empty();
+        let through_ms = init.and_then(|init| self.complete_through(init, &found, now)).or(self.read_since_ms);
+        let resumes = self.is_replayed() && init.is_some_and(|init| init.redundant.is_none()) && !found.tail.is_empty();
         if init.is_some_and(|init| init.tail_from == TailFrom::End) && !self.spill.has_leftovers() && !resumes {
             // The last record was read only to bound the gap.
             found.tail.clear();
@@ -51,12 +42,10 @@ impl WriterStream {
             StreamPhase::Initialising(init) => {
                 // Everything is in memory. It is spilled again, as records, if it has to keep waiting.
                 self.spill.keep(|_| false);
-                let gap = init.gap(found.last_received_at_ms.or(self.read_since_ms), now.wall_ms());
-                let gap = gap.map(|gap| if follows_preamble { gap.with_preamble() } else { gap });
                 let reading = TopicReading { found, tail_records };
-                match gap.filter(|_| resumes) {
-                    Some(gap) => self.resume(init.epoch, reading, gap, now),
-                    None => self.go_live(init, reading, gap, now),
+                match through_ms.filter(|_| resumes) {
+                    Some(through_ms) => self.resume(init.epoch, reading, through_ms, now),
+                    None => self.go_live(init, reading, through_ms, now),
                 }
             }
             StreamPhase::Owner(mut owner) => {
@@ -78,73 +67,124 @@ impl WriterStream {
         }
     }
 
-    /// Makes the stream a live owner. `gap` is the period known to be uncovered; the retained frames may extend it, or
-    /// prove that there is none.
-    pub(super) fn go_live(&mut self, init: InitPhase, reading: TopicReading, gap: Option<Gap>, now: Now) {
+    /// Returns the time through which the topic is known to be complete, in Unix milliseconds; `None` if the stream has not
+    /// been written.
+    pub(super) fn complete_through(&self, init: &InitPhase, found: &StreamTopicState, now: Now) -> Option<u64> {
+        if init.complete_through_ms.is_some() {
+            return init.complete_through_ms;
+        }
+        // An older release wrote the records. The last one may belong to a preamble, which proves nothing.
+        let preamble_ms = if found.tail.is_empty() { 0 } else { Confirmation::SeveralRequests.allowance_ms() };
+        let written_ms = found.last_received_at_ms.map(|at_ms| at_ms.saturating_sub(preamble_ms));
+        if init.redundant.is_none() {
+            return written_ms;
+        }
+        let alive_ms = match self.has_marks {
+            true => self.marks.alive_ms.map(|at_ms| now.wall_ms_at(at_ms)),
+            false => self.account.last_received_at_ms(),
+        };
+        let is_same_connection = init.redundant == init.retention.subscription();
+        let last_contact_ms =
+            init.last_owner_message_ms.map(|at_ms| now.wall_ms_at(at_ms.saturating_sub(UNWRITTEN_MS_MAX)));
+        alive_ms.filter(|_| is_same_connection).or(written_ms).or(last_contact_ms)
+    }
+
+    /// Tells a new merge what it must know before its first subscription.
+    pub(super) fn prepare_ledger(&self, merge: &mut Merge<Payload>) {
+        merge.expect_marks(Side::Own, self.has_marks);
+        #[cfg(feature = "faults")]
+        merge.experiment(self.experiment);
+    }
+
+    /// Makes the stream a live owner. Its ledger continues from `through_ms`, or begins if there is no such time.
+    pub(super) fn go_live(&mut self, init: InitPhase, reading: TopicReading, through_ms: Option<u64>, now: Now) {
         let TopicReading { found, tail_records } = reading;
         let StreamTopicState { tail, offsets, last_received_at_ms, payload_bytes_max } = found;
-        let (epoch, lacking, live) = (init.epoch, init.lacking, self.numbering.live());
-        let stalled_at_ms = init.owner_stalled_at_ms(live);
-        let gap = gap.map(|gap| Gap { from_ms: gap.from_ms.min(stalled_at_ms.unwrap_or(u64::MAX)), ..gap });
-        let is_unbroken = init.lost_at_ms.is_none() && lacking.is_none() && stalled_at_ms.is_none();
-        let mut coverage = Coverage::default();
-        // A subscription whose first frames are on disk has ended the gap there.
-        let on_disk = gap.and_then(|gap| gap.subscription);
-        let retained =
-            live.filter(|_| on_disk.is_none()).into_iter().flat_map(|id| init.retention.retained_from(id, 0));
-        let is_reporting = retained.map(|frame| coverage.received(Side::Own, frame)).count() > 0 || on_disk.is_some();
-        let received_ms = init.last_owner_message_ms;
-        let other_ms = last_received_at_ms.map(|at_ms| now.ms_at(at_ms));
-        // The topic's times come from another node's clock, and that node cannot have received much after its last message.
-        let written_ms = last_received_at_ms
-            .map(|at_ms| received_ms.map_or(at_ms, |ms| at_ms.min(now.wall_ms_at(ms + UNWRITTEN_MS_MAX))));
-        let (mut merge, handover) = self.merge(init, tail, written_ms.unwrap_or(0), now);
-        let other_ms = other_ms.or(received_ms.map(|received_ms| received_ms.saturating_sub(UNWRITTEN_MS_MAX)));
-        merge.delivered_until(self.account.last_received_at_ms().map(|at_ms| now.ms_at(at_ms)), other_ms);
-        if let Some(gap) = gap.filter(|_| !(handover.is_continuous && is_unbroken)) {
-            let (from_ms, to_ms) = handover.doubt_ms.unwrap_or((gap.from_ms, gap.to_ms));
-            let subscription = live.filter(|id| is_reporting && lacking != Some(*id));
-            let (from_ms, to_ms) = (from_ms.min(gap.from_ms), to_ms.max(gap.to_ms));
-            let to_ms = if subscription.is_some() { to_ms } else { to_ms.max(now.wall_ms()) };
-            coverage.open(Gap { from_ms, to_ms, duplicates_max: handover.duplicates_max, subscription }, lacking);
+        let InitPhase { epoch, retention, last_owner_message_ms, .. } = init;
+        let live = self.numbering.live();
+        let mut clock = LedgerClock::default();
+        let through_ms = through_ms.map(|through_ms| clock.inherit(through_ms, now));
+        let topic_end_ms = last_received_at_ms.map(|at_ms| now.ms_at(at_ms));
+        let doubt_until_ms = init.discarded_at_ms.max(topic_end_ms.unwrap_or(0));
+
+        let (mut merge, duplicates_max) = if init.is_reconciled || init.tail_from != TailFrom::End {
+            let is_continued = init.redundant.is_some() && init.redundant == retention.subscription();
+            // The topic's times come from another node's clock, and that node cannot have received much after its last message.
+            let latest_ms = last_owner_message_ms.map_or(u64::MAX, |at_ms| now.wall_ms_at(at_ms + UNWRITTEN_MS_MAX));
+            let written_ms = last_received_at_ms.map_or(0, |at_ms| at_ms.min(latest_ms));
+            let times = TakeoverTimes { now_ms: now.ms(), wall_ms: now.wall_ms(), written_ms };
+            let (mut merge, continuity) =
+                Merge::take_over_at(self.settings.merge.clone(), epoch.0, *retention, tail, times);
+            self.prepare_ledger(&mut merge);
+            let skipped_ms = continuity.doubt_ms.map_or(0, |(_, skipped_ms)| now.ms_at(skipped_ms));
+            match through_ms {
+                Some(through_ms) => merge.continue_from(through_ms, is_continued, doubt_until_ms.max(skipped_ms)),
+                // No node has written the stream, so it begins with this node's subscription.
+                None if live.is_some() => merge.continue_from(now.ms(), true, 0),
+                None => {}
+            }
+            let former_ms = last_owner_message_ms.map(|at_ms| at_ms.saturating_sub(UNWRITTEN_MS_MAX));
+            if let Some(at_ms) = topic_end_ms.or(former_ms) {
+                merge.own_is_alone_since(at_ms);
+            }
+            (merge, continuity.duplicates_max)
+        } else {
+            let continued = through_ms.map(|through_ms| (through_ms, doubt_until_ms));
+            (self.first_merge(epoch.0, *retention, continued, now), 0)
+        };
+        if let Some(through_ms) = through_ms.filter(|_| live.is_some() && init.lacking == live) {
+            merge.own_is_incomplete(through_ms);
         }
+
         let mut owner = StreamOwner::new(epoch, &self.settings, merge, offsets, payload_bytes_max);
-        (owner.coverage, owner.order) = (coverage, self.numbers.take());
+        owner.clock = clock;
+        owner.duplicates_max = duplicates_max;
+        owner.order = self.numbers.take();
         if let Some(order) = &mut owner.order {
             order.configure(self.settings.order);
             order.fill_known(|fingerprint| owner.merge.knows(fingerprint));
         }
         owner.own_subscription(live, now.ms());
-        owner.coverage.take_gap(now.wall_ms()).into_iter().for_each(|gap| self.account.gap(gap, now));
-        self.account.live(epoch, tail_records, owner.merge.status().ready_records, now);
+        if let Some(mark) = self.marks.subscribed_mark() {
+            owner.own_mark(mark, now.ms());
+        }
+        owner.merge.report_open_gap(now.ms());
+        if let Some(at_ms) = self.marks.alive_ms {
+            owner.own_mark(Mark::Alive { at_ms }, now.ms());
+        }
+        let ready_records = owner.merge.status().ready_records;
         self.phase = StreamPhase::Owner(Box::new(owner));
+        self.take_notices(now);
+        self.account.live(epoch, tail_records, ready_records, now);
     }
 
-    /// Builds the merge. A first start takes nothing over: its subscription is the beginning of the stream.
-    fn merge(
+    /// Builds the merge of an owner that takes no frames over: its first subscription is written from its first frame.
+    /// `continued` holds the times for [`Merge::continue_from`], if the stream has been read before.
+    fn first_merge(
         &self,
-        opened: InitPhase,
-        tail: Vec<TailRecord>,
-        written_ms: u64,
+        epoch: u64,
+        retention: Retention<Payload>,
+        continued: Option<(u64, u64)>,
         now: Now,
-    ) -> (Merge<Payload>, TakeoverContinuity) {
-        let (options, now_ms) = (self.settings.merge.clone(), now.ms());
-        let InitPhase { epoch, retention, tail_from, is_reconciled: is_sifted, .. } = opened;
-        if is_sifted || !matches!(tail_from, TailFrom::End) {
-            let times = TakeoverTimes { now_ms, wall_ms: now.wall_ms(), written_ms };
-            return Merge::take_over_at(options, epoch.0, *retention, tail, times);
-        }
-        let mut merge = Merge::new(options, epoch.0);
+    ) -> Merge<Payload> {
+        let mut merge = Merge::new(self.settings.merge.clone(), epoch);
         merge.inspect(INSPECTOR);
+        self.prepare_ledger(&mut merge);
+        if let Some((through_ms, doubt_until_ms)) = continued {
+            merge.continue_from(through_ms, false, doubt_until_ms);
+        }
         let mut current = None;
         for frame in retention.into_retained() {
             // Use the receive times, which distinguish a preamble from live data.
             let at_ms = now.ms_at((INSPECTOR.received_ms)(&frame.payload));
             if current.replace(frame.subscription) != Some(frame.subscription) {
                 merge.own_subscription(current, at_ms);
+                if let Some(mark) = self.marks.subscribed_mark().filter(|_| current == self.numbering.live()) {
+                    merge.mark(frame.subscription, mark, at_ms);
+                }
             }
             merge.frame(frame, at_ms);
         }
-        (merge, TakeoverContinuity::default())
+        merge
     }
 }

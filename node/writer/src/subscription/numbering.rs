@@ -32,6 +32,11 @@ impl FrameNumbering {
         self.socket = None;
     }
 
+    /// Returns the id that the feed client gave the live connection.
+    pub(crate) fn socket(&self) -> Option<u64> {
+        self.socket
+    }
+
     /// The live subscription, if any.
     pub(crate) fn live(&self) -> Option<SubscriptionId> {
         self.socket.map(|_| SubscriptionId(self.id))

@@ -4,34 +4,69 @@ use super::Writer;
 use crate::{Fact, Now, Output, Relayed, StreamId, completeness::BatchCompleteness};
 
 impl Writer {
-    /// Declares that this node's connections supply [`Fact::Marked`].
+    /// Declares that this node's connections supply [`Fact::Marked`]. Otherwise a connection is presumed to be alive when
+    /// a frame is read, and a loss on a half-open connection or behind a paused process can lie outside its gap.
     #[must_use]
-    pub fn with_marks(self) -> Self {
+    pub fn with_marks(mut self) -> Self {
+        self.has_marks = true;
+        for stream in self.streams.values_mut() {
+            stream.expect_marks();
+        }
         self
     }
 
+    /// Applies a change that tests the ledger to the streams that this writer has now.
+    #[cfg(feature = "faults")]
+    pub fn experiment(&mut self, experiment: twinfeed_dedup::Experiment) {
+        for stream in self.streams.values_mut() {
+            stream.experiment = experiment;
+        }
+    }
+
     /// Processes a fact like [`Writer::step`].
-    pub fn learn(&mut self, _fact: Fact, _now: Now) -> Vec<Output> {
-        Vec::new()
+    pub fn learn(&mut self, fact: Fact, now: Now) -> Vec<Output> {
+        self.now = now;
+        match fact {
+            Fact::Marked { stream, subscription, mark } => {
+                self.with(stream, now, |stream, _| stream.marked(subscription, mark, now));
+            }
+            Fact::Relayed { stream, body } => {
+                self.with(stream, now, |stream, _| stream.receive_ledger_message(&body, now))
+            }
+            Fact::TopicCompleteThrough { stream, at_ms } => {
+                self.with(stream, now, |stream, _| stream.topic_is_complete_through(at_ms));
+            }
+            Fact::NamesAdded { stream, names } => self.with(stream, now, |stream, _| stream.names_added(&names)),
+            Fact::AnnounceCompleteness(stream) => self.with(stream, now, |stream, _| stream.announce_completeness(now)),
+        }
+        std::mem::take(&mut self.outputs)
     }
 
     /// Like [`Writer::next_message`], including the messages of the ledger.
     pub fn next_relayed(&mut self) -> Option<Relayed> {
-        self.next_message().map(Relayed::Message)
+        while let Some(id) = self.relay_queue.next() {
+            let Some(stream) = self.streams.get_mut(&id) else { continue };
+            let ledger = stream.next_ledger_message(self.now).map(|body| Relayed::Ledger(id, body));
+            if let Some(relayed) = ledger.or_else(|| stream.next_message().map(Relayed::Message)) {
+                self.relay_queue.add(id);
+                return Some(relayed);
+            }
+        }
+        None
     }
 
     /// Takes the connections that should send a ping, by stream and subscription. Call it after each tick.
     pub fn take_ping_requests(&mut self) -> Vec<(StreamId, u64)> {
-        Vec::new()
+        std::mem::take(&mut self.ping_requests)
     }
 
     /// Returns what the stream's records in the latest [`Output::Write`] say about completeness.
-    pub fn batch_completeness(&self, _stream: StreamId) -> Option<&BatchCompleteness> {
-        None
+    pub fn batch_completeness(&self, stream: StreamId) -> Option<&BatchCompleteness> {
+        Some(self.streams.get(&stream)?.account.gaps.batch())
     }
 
     /// Returns the time through which the stream is complete or its gaps are reported, in Unix ms; on an owner.
-    pub fn complete_through_ms(&self, _stream: StreamId) -> Option<u64> {
-        None
+    pub fn complete_through_ms(&self, stream: StreamId) -> Option<u64> {
+        self.streams.get(&stream)?.complete_through_ms(self.now)
     }
 }

@@ -14,7 +14,10 @@ use crate::{
 impl Writer {
     pub(super) fn join(&mut self, settings: StreamSettings, now: Now) {
         let id = settings.stream;
-        self.streams.entry(id).or_insert_with(|| Box::new(WriterStream::new(settings)));
+        let stream = self.streams.entry(id).or_insert_with(|| Box::new(WriterStream::new(settings)));
+        if self.has_marks {
+            stream.expect_marks();
+        }
         self.update_commit_interval();
         let assigned = match self.stage {
             WriterStage::Fenced => return,

@@ -28,6 +28,8 @@ impl Writer {
     pub fn split_off(&mut self, id: StreamId, now: Now) -> Self {
         let mut split = Self::new([], self.entropy.id());
         split.has_read = self.has_read;
+        split.has_marks = self.has_marks;
+        split.now = now;
         self.held.remove(&id);
         if let Some(mut stream) = self.take(id) {
             stream.relay_ended(now);

@@ -80,7 +80,7 @@ impl Writer {
         let times = &self.timestamps;
         let stamp = |own_ms| times.stamp(own_ms, now.wall_ms(), now.ms());
         let (bytes_max, mut sent) = (bytes_max / streams.len().max(1), SentBatch::default());
-        let records = streams.iter().filter_map(|id| self.streams.get_mut(id)?.send(bytes_max, stamp, &mut sent));
+        let records = streams.iter().filter_map(|id| self.streams.get_mut(id)?.send(bytes_max, stamp, &mut sent, now));
         let records: Vec<_> = records.collect();
         if !records.is_empty() {
             (self.in_flight, self.sent, self.producer) = (streams, sent, WriterProducerState::Writing);

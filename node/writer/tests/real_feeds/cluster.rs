@@ -4,58 +4,57 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use bytes::Bytes;
 use twinfeed_dedup::{
     Distinct, Fingerprint, MergeOptions, MessageIdentity, Predecessor, RecordId, SequenceFields, SubscriptionId,
     TailRecord,
 };
 use twinfeed_writer::{
-    AssignedRole, CommittedBatch, ConnectionSnapshot, Epoch, InitPlan, Input, Now, OrderSettings, Output, RelayMessage,
-    StreamId, StreamSettings, StreamTopicState, TailFrom, TickSnapshot, TopicLookups, WhenFull, Writer,
+    AssignedRole, CommittedBatch, ConnectionSnapshot, Epoch, Fact, InitPlan, Input, Now, OrderSettings, Output,
+    RelayMessage, Relayed, StreamId, StreamSettings, StreamTopicState, TailFrom, TickSnapshot, TopicLookups, WhenFull,
+    Writer,
+    completeness::{BatchCompleteness, ReportedGap},
     event::Event,
-    frame::{EndKind, FeedEvent, Frame, FrameKind},
+    frame::FeedEvent,
     record::OutRecord,
     report::WriterReport,
 };
 
 use crate::{
     agenda::EventQueue,
+    connections::{ConnectionStep, RECONNECT_US},
     prng::Prng,
-    server::{self, Connection, Content, Feed, Health, Server},
+    server::{Content, Feed, Health, Server},
 };
 
 pub(crate) const STREAM: StreamId = StreamId(1);
 /// The wall clock at the start of a run.
 pub(crate) const START_MS: u64 = 1_800_000_000_000;
 const TICK_US: u64 = 50_000;
-const RECONNECT_US: u64 = 200_000;
 
 #[derive(Debug)]
-enum Step {
+pub(crate) enum Step {
     Publish,
-    Subscribe(u64),
-    Heartbeat(u64),
-    Arrive(u64, Bytes),
+    Connection(u64, ConnectionStep),
     /// A step of one incarnation of a node.
     Node(usize, u64, NodeStep),
     Dial,
-    Relayed(u64, usize, RelayMessage),
+    Relayed(u64, usize, Relayed),
 }
 
 #[derive(Debug)]
-enum NodeStep {
+pub(crate) enum NodeStep {
     Connect,
     Look,
     Cut,
     Open(InitPlan),
-    Commit(u64, Vec<Arc<Vec<OutRecord>>>),
+    Commit(u64, Vec<Arc<Vec<OutRecord>>>, BatchCompleteness),
 }
 
 #[derive(Debug, Default)]
-struct Node {
+pub(crate) struct Node {
     writer: Option<Writer>,
     incarnation: u64,
-    socket: Option<u64>,
+    pub(crate) socket: Option<u64>,
     /// The producer that the node initialised last.
     producer: u64,
     is_cut_planned: bool,
@@ -76,8 +75,17 @@ pub(crate) struct Cluster {
     /// Number of times that the frame counters of a merge did not add up.
     pub(crate) unaccounted: u64,
     pub(crate) is_verbose: bool,
-    nodes: [Node; 2],
-    agenda: EventQueue<Step>,
+    /// The first offset of each transaction that raised the topic's "complete through" time, and that time.
+    pub(crate) claims: Vec<(usize, u64)>,
+    /// The gaps that records carry.
+    pub(crate) recorded_gaps: Vec<ReportedGap>,
+    /// A connection has omitted messages although it answered pings. The other one's copies may then be written late.
+    pub(crate) has_omitted: bool,
+    pub(crate) pings: u64,
+    #[cfg(feature = "faults")]
+    pub(crate) experiment: twinfeed_dedup::Experiment,
+    pub(crate) nodes: [Node; 2],
+    pub(crate) agenda: EventQueue<Step>,
     epoch: u64,
     producer: u64,
     /// The relay session, and whether it is open.
@@ -106,6 +114,12 @@ impl Cluster {
             subscribed_us: Vec::new(),
             unaccounted: 0,
             is_verbose: std::env::var_os("TWINFEED_SEED").is_some(),
+            claims: Vec::new(),
+            recorded_gaps: Vec::new(),
+            has_omitted: false,
+            pings: 0,
+            #[cfg(feature = "faults")]
+            experiment: Default::default(),
             nodes: Default::default(),
             agenda,
             epoch: 1,
@@ -151,7 +165,11 @@ impl Cluster {
             when_full: WhenFull::DropOldest,
             tells_gaps: false,
         };
-        self.nodes[node].writer = Some(Writer::new([settings], self.prng.next()));
+        self.nodes[node].writer = Some(Writer::new([settings], self.prng.next()).with_marks());
+        #[cfg(feature = "faults")]
+        if let Some(writer) = &mut self.nodes[node].writer {
+            writer.experiment(self.experiment);
+        }
         self.assume(node);
         self.plan(node, 0, NodeStep::Connect);
         self.plan(node, TICK_US, NodeStep::Look);
@@ -201,13 +219,6 @@ impl Cluster {
         (0..2).for_each(|node| self.start(node));
     }
 
-    pub(crate) fn disconnect(&mut self, node: usize) {
-        let Some(subscription) = self.nodes[node].socket.take() else { return };
-        self.server.connections.remove(&subscription);
-        self.feed(node, FeedEvent::Closed { subscription, kind: EndKind::Restart, reason: "closed".to_owned() });
-        self.plan(node, RECONNECT_US, NodeStep::Connect);
-    }
-
     /// Makes the server close all connections and refuse new ones, while its stream continues.
     pub(crate) fn outage(&mut self, ms: u64) {
         self.away_until_us = self.now_us + ms * 1_000;
@@ -221,56 +232,23 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn set_health(&mut self, node: usize, health: Health) {
-        self.note(|| format!("n{node} is {health:?}"));
-        let connection = self.nodes[node].socket.and_then(|socket| self.server.connections.get_mut(&socket));
-        connection.into_iter().for_each(|connection| connection.health = health);
+    /// Makes a node's connection omit live messages, although it still answers pings.
+    pub(crate) fn omit(&mut self, node: usize, health: Health) {
+        self.has_omitted = true;
+        self.set_health(node, health);
     }
 
     // --- the feed ---
 
-    /// Sends the next events of the live stream now.
-    pub(crate) fn publish(&mut self, events: usize) {
-        for _ in 0..events {
-            self.server.next_event(&mut self.prng).into_iter().for_each(|payload| self.send(&payload));
-        }
-    }
-
-    /// Sends a message that is not part of the judged stream to one node.
-    pub(crate) fn send_to(&mut self, node: usize, payload: &str) {
-        self.nodes[node]
-            .socket
-            .into_iter()
-            .for_each(|socket| self.transmit(socket, Bytes::copy_from_slice(payload.as_bytes())));
-    }
-
-    pub(crate) fn send(&mut self, payload: &str) {
-        self.server
-            .sent
-            .push(server::Message { sent_us: self.now_us, payload: Bytes::copy_from_slice(payload.as_bytes()) });
-        let subscribed = self.server.connections.iter().filter(|(_, connection)| connection.is_subscribed);
-        for (socket, health) in subscribed.map(|(socket, connection)| (*socket, connection.health)).collect::<Vec<_>>()
-        {
-            let position = match health {
-                Health::Good => self.server.sent.len() - 1,
-                Health::Silent => continue,
-                Health::Stuck(position) => position,
-            };
-            self.transmit(socket, self.server.sent[position].payload.clone());
-        }
-    }
-
     /// Stops the live stream, and lets everything settle.
     pub(crate) fn finish(&mut self) {
+        // A half-open connection has to time out, and its successor to subscribe.
+        let is_half_open = self.server.connections.values().any(|connection| connection.health == Health::HalfOpen);
+        let feed = &self.server.feed;
+        let subscribing_ms = feed.requests as u64 * feed.pace_ms;
+        self.run_ms(if is_half_open { 26_000 } else { 0 } + subscribing_ms);
         self.is_publishing = false;
         self.run_ms(16_000);
-    }
-
-    fn transmit(&mut self, socket: u64, payload: Bytes) {
-        let Some(connection) = self.server.connections.get_mut(&socket) else { return };
-        let delay_us = self.server.feed.latency_ms[connection.node] * 1_000 + self.prng.between_ms(0.0, 3.0);
-        connection.last_arrival_us = connection.last_arrival_us.max(self.now_us + delay_us);
-        self.agenda.enter(connection.last_arrival_us, Step::Arrive(socket, payload));
     }
 
     // --- observing and running ---
@@ -307,19 +285,19 @@ impl Cluster {
         self.now_us = until_us;
     }
 
-    fn note(&self, text: impl Fn() -> String) {
+    pub(crate) fn note(&self, text: impl Fn() -> String) {
         if self.is_verbose {
             println!("{:>8} {}", self.now_us / 1_000, text());
         }
     }
 
-    fn trace(&self, text: impl Fn() -> String) {
+    pub(crate) fn trace(&self, text: impl Fn() -> String) {
         if self.is_verbose && std::env::var_os("TWINFEED_FRAMES").is_some() {
             self.note(text);
         }
     }
 
-    fn plan(&mut self, node: usize, after_us: u64, step: NodeStep) {
+    pub(crate) fn plan(&mut self, node: usize, after_us: u64, step: NodeStep) {
         self.agenda.enter(self.now_us + after_us, Step::Node(node, self.nodes[node].incarnation, step));
     }
 
@@ -330,34 +308,22 @@ impl Cluster {
                 self.agenda
                     .enter(self.now_us + self.server.next_interval_us(&mut self.prng, self.now_us), Step::Publish);
             }
-            Step::Subscribe(socket) => {
-                let Some(connection) = self.server.connections.get_mut(&socket) else { return };
-                connection.is_subscribed = true;
-                self.subscribed_us.push(self.now_us);
-                self.server.preamble().into_iter().for_each(|payload| self.transmit(socket, payload));
-            }
-            Step::Heartbeat(socket) if self.server.connections.contains_key(&socket) => {
-                let Some((payload, every_ms)) = self.server.heartbeat(socket, self.now_us) else { return };
-                self.transmit(socket, payload);
-                self.agenda.enter(self.now_us + every_ms * 1_000, Step::Heartbeat(socket));
-            }
-            Step::Arrive(subscription, payload) => {
-                let Some(node) = self.server.connections.get(&subscription).map(|connection| connection.node) else {
-                    return;
-                };
-                self.trace(|| format!("n{node} receives {}", String::from_utf8_lossy(&payload)));
-                let frames = vec![Frame { kind: FrameKind::Text, payload, received_at_ns: self.now().wall_ns }];
-                self.feed(node, FeedEvent::Frames { subscription, frames });
-            }
+            Step::Connection(socket, step) => self.handle_connection(socket, step),
             Step::Node(node, incarnation, step) if self.nodes[node].incarnation == incarnation => {
                 self.handle_node(node, step)
             }
             Step::Dial => self.dial(),
             Step::Relayed(session, to, message) if self.session == (session, true) => match message {
-                RelayMessage::ToStandby(stream, message) => self.give(to, Input::FromOwner { stream, message }),
-                RelayMessage::ToOwner(stream, message) => self.give(to, Input::FromStandby { stream, message }),
+                Relayed::Message(RelayMessage::ToStandby(stream, message)) => {
+                    self.give(to, Input::FromOwner { stream, message })
+                }
+                Relayed::Message(RelayMessage::ToOwner(stream, message)) => {
+                    self.give(to, Input::FromStandby { stream, message })
+                }
+                Relayed::Ledger(stream, body) => self.learn(to, Fact::Relayed { stream, body }),
+                other => panic!("the relay cannot carry {other:?}"),
             },
-            Step::Publish | Step::Heartbeat(_) | Step::Node(..) | Step::Relayed(..) => {}
+            Step::Publish | Step::Node(..) | Step::Relayed(..) => {}
         }
     }
 
@@ -369,6 +335,8 @@ impl Cluster {
                 let lines = vec![(STREAM, ConnectionSnapshot::default())];
                 self.give(node, Input::Look(TickSnapshot { kafka_connected: true, lines }));
                 self.audit(node);
+                let requests = self.nodes[node].writer.as_mut().map(Writer::take_ping_requests).unwrap_or_default();
+                self.check_connection(node, !requests.is_empty());
                 self.plan(node, TICK_US, NodeStep::Look);
             }
             NodeStep::Cut => {
@@ -376,7 +344,11 @@ impl Cluster {
                 self.give(node, Input::Cut);
             }
             NodeStep::Open(plan) if plan.epoch == Epoch(self.epoch) => self.open(node, &plan),
-            NodeStep::Commit(producer, batch) if producer == self.producer => {
+            NodeStep::Commit(producer, batch, completeness) if producer == self.producer => {
+                if self.claims.last().is_none_or(|(_, through_ms)| *through_ms < completeness.complete_through_ms) {
+                    self.claims.push((self.topic.len(), completeness.complete_through_ms));
+                }
+                self.recorded_gaps.extend(completeness.new_gaps);
                 for record in batch.iter().flat_map(|records| records.iter()) {
                     self.trace(|| format!("n{node} writes {}", String::from_utf8_lossy(&record.payload)));
                 }
@@ -408,19 +380,6 @@ impl Cluster {
         self.unaccounted += u64::from(counts.received.iter().sum::<u64>() != decided + counts.pending);
     }
 
-    fn connect(&mut self, node: usize) {
-        let socket = self.prng.next() >> 20 | 1;
-        let connection = Connection { node, is_subscribed: false, health: Health::Good, last_arrival_us: 0 };
-        self.server.connections.insert(socket, connection);
-        self.nodes[node].socket = Some(socket);
-        self.feed(node, FeedEvent::Opened { subscription: socket, connect_ms: 1 });
-        self.server.welcome(socket).into_iter().for_each(|payload| self.transmit(socket, payload));
-        self.agenda.enter(self.now_us + self.server.feed.subscribe_ms * 1_000, Step::Subscribe(socket));
-        if let Some((_, every_ms)) = self.server.heartbeat(socket, 0) {
-            self.agenda.enter(self.now_us + every_ms * 1_000, Step::Heartbeat(socket));
-        }
-    }
-
     fn open(&mut self, node: usize, plan: &InitPlan) {
         self.producer += 1;
         self.nodes[node].producer = self.producer;
@@ -440,6 +399,9 @@ impl Cluster {
         });
         let last_received_at_ms = self.topic[self.log_start..].last().map(|record| record.received_at_ns / 1_000_000);
         let found = StreamTopicState { tail: tail.collect(), offsets, last_received_at_ms, payload_bytes_max: 1 << 20 };
+        if let Some((_, at_ms)) = self.claims.last().copied().filter(|_| from.max(self.log_start) < end) {
+            self.learn(node, Fact::TopicCompleteThrough { stream: STREAM, at_ms });
+        }
         self.give(node, Input::Opened(Ok(TopicLookups { streams: vec![(STREAM, Ok(found))] })));
     }
 
@@ -472,21 +434,39 @@ impl Cluster {
         );
     }
 
-    fn feed(&mut self, node: usize, event: FeedEvent) {
+    pub(crate) fn feed(&mut self, node: usize, event: FeedEvent) {
         self.give(node, Input::Fed { stream: STREAM, event });
     }
 
-    fn now(&self) -> Now {
+    pub(crate) fn now(&self) -> Now {
         Now { us: self.now_us + 1_000_000, wall_ns: (START_MS * 1_000 + self.now_us) * 1_000 }
     }
 
-    fn give(&mut self, node: usize, input: Input) {
+    pub(crate) fn give(&mut self, node: usize, input: Input) {
         let now = self.now();
         let Some(writer) = &mut self.nodes[node].writer else { return };
-        for output in writer.step(input, now) {
+        let outputs = writer.step(input, now);
+        self.execute(node, outputs);
+    }
+
+    pub(crate) fn learn(&mut self, node: usize, fact: Fact) {
+        let now = self.now();
+        let Some(writer) = &mut self.nodes[node].writer else { return };
+        let outputs = writer.learn(fact, now);
+        self.execute(node, outputs);
+    }
+
+    fn execute(&mut self, node: usize, outputs: Vec<Output>) {
+        let now = self.now();
+        for output in outputs {
             match output {
                 Output::Open(plan) => self.plan(node, 30_000, NodeStep::Open(plan)),
-                Output::Write(batch) => self.plan(node, 5_000, NodeStep::Commit(self.nodes[node].producer, batch)),
+                Output::Write(batch) => {
+                    let writer = self.nodes[node].writer.as_ref();
+                    let completeness =
+                        writer.and_then(|writer| writer.batch_completeness(STREAM)).cloned().unwrap_or_default();
+                    self.plan(node, 5_000, NodeStep::Commit(self.nodes[node].producer, batch, completeness));
+                }
                 Output::Close => self.nodes[node].producer = 0,
                 Output::EndRelay => self.break_relay(),
                 Output::Reconnect { .. } => self.disconnect(node),
@@ -498,7 +478,7 @@ impl Cluster {
             }
         }
         let Some(writer) = &mut self.nodes[node].writer else { return };
-        while let Some(message) = self.session.1.then(|| writer.next_message()).flatten() {
+        while let Some(message) = self.session.1.then(|| writer.next_relayed()).flatten() {
             self.agenda.enter(self.now_us + 1_000, Step::Relayed(self.session.0, 1 - node, message));
         }
         if let Some(at_us) = writer.flush_at_us()

@@ -61,6 +61,26 @@ pub(crate) fn draw_feed(prng: &mut Prng) -> Feed {
     }
 }
 
+/// Adds what makes a connection's state hard to judge: many symbols that interleave, subscriptions under a rate limit, rare
+/// kinds of message, and a server that answers no pings.
+pub(crate) fn with_hard_traits(mut feed: Feed, prng: &mut Prng) -> Feed {
+    let is_distinct = feed.content == Content::Book || feed.content == Content::Trades { repeats: 0.0 };
+    if is_distinct && prng.chance(0.5) {
+        feed.symbols = pick(prng, &[2, 10, 100]);
+        feed.symbol_delay_ms = pick(prng, &[0, 20, 150]);
+        feed.requests = pick(prng, &[1, feed.symbols.min(50)]);
+        feed.pace_ms = pick(prng, &[1, 300]);
+    }
+    if !matches!(feed.content, Content::Numbered { .. } | Content::Recounted { .. }) {
+        feed.rare = pick(prng, &[0.0, 0.02]);
+    }
+    feed.is_acknowledged = prng.chance(0.3);
+    // Without pongs, the client ends a connection that is silent for long.
+    let is_steady = feed.interval_us <= 2_000_000 && !feed.is_irregular;
+    feed.answers_pings = !is_steady || matches!(feed.content, Content::Recounted { .. }) || prng.chance(0.6);
+    feed
+}
+
 /// Creates a stream on a feed that is already running, with either node first.
 pub(crate) fn create(cluster: &mut Cluster, prng: &mut Prng) {
     if cluster.is_verbose {

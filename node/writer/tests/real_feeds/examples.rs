@@ -190,9 +190,9 @@ fn a_sequence_hole_just_before_a_kill_is_reported() {
 #[test]
 fn a_hole_that_the_owner_has_filled_is_not_reported_after_a_kill() {
     let mut cluster = redundant(numbered(50.0, u64::MAX, false), 0);
-    cluster.set_health(1, Health::Silent);
+    cluster.omit(1, Health::Silent);
     cluster.run_ms(50);
-    cluster.set_health(1, Health::Good);
+    cluster.omit(1, Health::Good);
     cluster.run_ms(500);
     cluster.kill_owner();
     assert_exact(&mut cluster);
@@ -255,7 +255,7 @@ fn a_connection_that_repeats_its_last_message_is_replaced() {
     for node in 0..2 {
         let mut cluster = redundant(Feed::plain(50.0), 0);
         cluster.run_ms(12_000);
-        cluster.set_health(node, Health::Stuck(cluster.server.sent.len() - 1));
+        cluster.omit(node, Health::Stuck(cluster.server.sent.len() - 1));
         cluster.run_ms(3_000);
         assert!(!cluster.is_redundant());
         cluster.run_ms(2_500);

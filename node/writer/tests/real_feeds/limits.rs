@@ -86,7 +86,7 @@ fn steady(feed: Feed) -> Feed {
 }
 
 fn fail(cluster: &mut Cluster, prng: &mut Prng, health: Health) {
-    cluster.set_health(prng.below(2), health);
+    cluster.omit(prng.below(2), health);
     cluster.run_ms(20_000);
 }
 

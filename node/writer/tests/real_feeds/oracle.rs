@@ -1,4 +1,4 @@
-//! Compares the topic and the gap events with what the server sent.
+//! Compares the topic, its claims of completeness, and the gap events with what the server sent.
 
 use std::collections::HashMap;
 
@@ -10,8 +10,10 @@ pub(crate) struct Verdict {
     pub(crate) lost: usize,
     /// Lost messages that no gap event contains.
     pub(crate) unreported: usize,
+    /// Messages outside the records' gaps that were not in the topic when a record called their time complete.
+    pub(crate) called_complete: usize,
     pub(crate) duplicated: usize,
-    /// Messages written for the first time after a later one.
+    /// Messages written for the first time after a later one of their symbol.
     pub(crate) out_of_order: usize,
     pub(crate) gaps: usize,
     /// Records after which a consumer's order book differs from the server's.
@@ -25,70 +27,91 @@ impl Verdict {
     }
 }
 
-/// Checks a run. Messages are expected from the topic's first one, and at the latest from when the second subscription took effect.
+/// Checks a run. A symbol's messages are expected from its first one in the topic, and at the latest from when the second
+/// subscription took effect.
 pub(crate) fn judge(cluster: &Cluster) -> Verdict {
-    let sent = &cluster.server.sent;
+    let (sent, feed) = (&cluster.server.sent, &cluster.server.feed);
     let positions: HashMap<*const u8, usize> =
         (0..).zip(sent).map(|(position, message)| (message.payload.as_ptr(), position)).collect();
-    let written: Vec<usize> =
-        cluster.topic.iter().filter_map(|record| positions.get(&record.payload.as_ptr()).copied()).collect();
+    let written = cluster.topic.iter().enumerate();
+    let written: Vec<(usize, usize)> =
+        written.filter_map(|(offset, record)| Some((offset, *positions.get(&record.payload.as_ptr())?))).collect();
     let started_us = cluster.subscribed_us.iter().take(2).max().copied().unwrap_or(u64::MAX);
-    let first = sent
-        .partition_point(|message| message.sent_us <= started_us)
-        .min(written.first().copied().unwrap_or(usize::MAX));
-    let gaps: Vec<(u64, u64)> = cluster
-        .events("gap")
-        .iter()
-        .map(|gap| ["from_ms", "to_ms"].map(|bound| gap.attributes[bound].parse().expect("a time")).into())
-        .collect();
+    let mut first = vec![sent.partition_point(|message| message.sent_us <= started_us); feed.symbols];
+    let mut has_begun = vec![false; feed.symbols];
+    for (_, position) in &written {
+        let symbol = sent[*position].symbol;
+        if !std::mem::replace(&mut has_begun[symbol], true) {
+            first[symbol] = first[symbol].min(*position);
+        }
+    }
+    let expected = || (0..sent.len()).filter(|position| *position >= first[sent[*position].symbol]);
+
+    let bounds = |name: &str, gap: &twinfeed_writer::event::Event| gap.attributes[name].parse::<u64>().expect("a time");
+    let gaps: Vec<_> = cluster.events("gap").iter().map(|gap| (bounds("from_ms", gap), bounds("to_ms", gap))).collect();
     let mut verdict = Verdict {
         gaps: gaps.len(),
         wrong_books: wrong_books(cluster),
         unaccounted: cluster.unaccounted,
         ..Verdict::default()
     };
+    let (mut offsets, mut latest) = (vec![None; sent.len()], vec![0; feed.symbols]);
+    for (offset, position) in written.iter().copied() {
+        let latest = &mut latest[sent[position].symbol];
+        if cluster.is_verbose && (offsets[position].is_some() || position < *latest) {
+            println!("duplicated or late: message {position}, after message {latest}");
+        }
+        verdict.duplicated += usize::from(offsets[position].is_some());
+        verdict.out_of_order += usize::from(offsets[position].is_none() && position < *latest);
+        offsets[position].get_or_insert(offset);
+        *latest = position.max(*latest);
+    }
     // Which of two equal messages was written makes no difference.
-    if written.iter().map(|position| &sent[*position].payload).eq(sent[first..].iter().map(|message| &message.payload))
-    {
-        return verdict;
+    let payload = |position: usize| &sent[position].payload;
+    let is_equal = written.iter().map(|(_, position)| payload(*position)).eq(expected().map(payload));
+    if is_equal && (verdict.duplicated + verdict.out_of_order > 0 || expected().any(|at| offsets[at].is_none())) {
+        return Verdict { duplicated: 0, out_of_order: 0, ..verdict };
     }
-    let (mut times, mut latest) = (vec![0; sent.len()], 0);
-    for position in written {
-        if cluster.is_verbose && times[position] > 0 {
-            println!("duplicated: message {position}, after message {latest}");
-        }
-        verdict.duplicated += usize::from(times[position] > 0);
-        verdict.out_of_order += usize::from(times[position] == 0 && position < latest);
-        (times[position], latest) = (times[position] + 1, latest.max(position));
-    }
-    // Bounds are receive times, and a message is sent earlier than it would have been received.
-    let latency_ms = cluster.server.feed.latency_ms.into_iter().max().unwrap_or(0) + 4;
-    for position in (first..sent.len()).filter(|position| times[*position] == 0) {
+
+    // Some bounds are receive times, and a message is published earlier than it would have been received.
+    let latency_ms = feed.latency_ms.into_iter().max().unwrap_or(0) + feed.symbol_delay_ms + 4;
+    let contains = |(from_ms, to_ms): (u64, u64), at_ms: u64| (from_ms - latency_ms..=to_ms).contains(&at_ms);
+    for position in expected() {
         let sent_ms = START_MS + sent[position].sent_us / 1_000;
-        let is_reported = gaps.iter().any(|(from_ms, to_ms)| (from_ms - latency_ms..=*to_ms).contains(&sent_ms));
-        if cluster.is_verbose && !is_reported {
-            println!("unreported: message {position}, sent at {}", sent_ms - START_MS);
+        let is_lost = offsets[position].is_none();
+        let is_unreported = is_lost && !gaps.iter().any(|gap| contains(*gap, sent_ms));
+        let is_called_complete = sent[position].sent_us > started_us
+            && complete_through_ms(cluster, offsets[position]) > sent_ms + feed.symbol_delay_ms + 1
+            && !cluster.recorded_gaps.iter().any(|gap| contains((gap.from_ms, gap.to_ms), sent_ms));
+        if cluster.is_verbose && (is_unreported || is_called_complete) {
+            println!("lost {is_lost}, unreported {is_unreported}: message {position}, sent at {}", sent_ms - START_MS);
         }
-        verdict.lost += 1;
-        verdict.unreported += usize::from(!is_reported);
+        verdict.lost += usize::from(is_lost);
+        verdict.unreported += usize::from(is_unreported);
+        verdict.called_complete += usize::from(is_called_complete && (is_lost || !cluster.has_omitted));
     }
     verdict
 }
 
-/// Counts records that corrupt a consumer's book: an update that skips or repeats one, or a snapshot older than the book.
+/// Returns the highest "complete through" time of the records up to this offset, or of all records.
+fn complete_through_ms(cluster: &Cluster, offset: Option<usize>) -> u64 {
+    let claims = cluster.claims.partition_point(|(first, _)| offset.is_none_or(|offset| *first <= offset));
+    cluster.claims[..claims].last().map_or(0, |(_, through_ms)| *through_ms)
+}
+
+/// Counts records that corrupt a consumer's books: an update that skips or repeats one, or a snapshot older than the book.
 fn wrong_books(cluster: &Cluster) -> usize {
-    let (mut book, mut wrong) = (None, 0);
+    let (mut books, mut wrong) = (HashMap::new(), 0);
     for record in &cluster.topic {
-        let id = |prefix: &str| {
-            let digits = record.payload.strip_prefix(prefix.as_bytes())?.strip_suffix(b"}")?;
-            str::from_utf8(digits).ok()?.parse::<u64>().ok()
+        let parse = |prefix: &str| {
+            let rest = str::from_utf8(record.payload.strip_prefix(prefix.as_bytes())?.strip_suffix(b"}")?).ok()?;
+            let (symbol, id) = rest.split_once(r#"","id":"#)?;
+            Some((symbol, id.parse::<u64>().ok()?))
         };
-        if let Some(id) = id(r#"{"type":"snapshot","id":"#) {
-            wrong += usize::from(book > Some(id));
-            book = Some(id);
-        } else if let Some(id) = id(r#"{"type":"update","id":"#) {
-            wrong += usize::from(book != Some(id - 1));
-            book = Some(id);
+        if let Some((symbol, id)) = parse(r#"{"type":"snapshot","book":""#) {
+            wrong += usize::from(books.insert(symbol, id) > Some(id));
+        } else if let Some((symbol, id)) = parse(r#"{"type":"update","book":""#) {
+            wrong += usize::from(books.insert(symbol, id) != Some(id - 1));
         }
     }
     wrong

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::prng::Prng;
+use crate::{connections::Client, prng::Prng};
 
 /// What the live messages look like.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -51,6 +51,18 @@ pub(crate) struct Feed {
     pub(crate) subscribe_ms: u64,
     /// Latency from the server to each node.
     pub(crate) latency_ms: [u64; 2],
+    /// The number of symbols, each with its own order and book.
+    pub(crate) symbols: usize,
+    /// A connection gets some symbols this much later than the others.
+    pub(crate) symbol_delay_ms: u64,
+    /// The number of subscription messages, which share the symbols, and the time between two of them.
+    pub(crate) requests: usize,
+    pub(crate) pace_ms: u64,
+    /// The client waits for an acknowledgement of the subscription messages.
+    pub(crate) is_acknowledged: bool,
+    pub(crate) answers_pings: bool,
+    /// The share of messages that are of a rare kind.
+    pub(crate) rare: f64,
 }
 
 impl Feed {
@@ -66,11 +78,27 @@ impl Feed {
             heartbeats: Heartbeats::None,
             subscribe_ms: 5,
             latency_ms: [2, 9],
+            symbols: 1,
+            symbol_delay_ms: 0,
+            requests: 1,
+            pace_ms: 0,
+            is_acknowledged: false,
+            answers_pings: true,
+            rare: 0.0,
         }
     }
 
     pub(crate) fn interval_ms(&self) -> u64 {
         self.interval_us.div_ceil(1_000)
+    }
+
+    /// Returns the position of the subscription message for a symbol.
+    pub(crate) fn request_of(&self, symbol: usize) -> usize {
+        symbol * self.requests / self.symbols
+    }
+
+    pub(crate) fn delay_ms(&self, socket: u64, symbol: usize) -> u64 {
+        (socket >> (1 + symbol % 40) & 1) * self.symbol_delay_ms
     }
 }
 
@@ -82,21 +110,26 @@ pub(crate) enum Health {
     Silent,
     /// It delivers the message at this position instead of each new one.
     Stuck(usize),
+    /// Bytes vanish, and no reset arrives.
+    HalfOpen,
 }
 
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) node: usize,
-    pub(crate) is_subscribed: bool,
+    /// The number of subscription messages that have taken effect.
+    pub(crate) requests: usize,
     pub(crate) health: Health,
     /// Frames arrive in order: none before this time.
     pub(crate) last_arrival_us: u64,
+    pub(crate) client: Client,
 }
 
 /// A live message. Each has an allocation of its own, by which the oracle recognises it in the topic.
 #[derive(Debug)]
 pub(crate) struct Message {
     pub(crate) sent_us: u64,
+    pub(crate) symbol: usize,
     pub(crate) payload: Bytes,
 }
 
@@ -109,22 +142,33 @@ pub(crate) struct Server {
     /// The last sequence number.
     pub(crate) number: u64,
     burst: u32,
+    /// The id of each book's last update.
+    books: Vec<u64>,
 }
 
 impl Server {
     pub(crate) fn new(feed: Feed) -> Self {
-        Self { feed, sent: Vec::new(), connections: BTreeMap::new(), number: 0, burst: 0 }
+        Self { books: vec![0; feed.symbols], feed, sent: Vec::new(), connections: BTreeMap::new(), number: 0, burst: 0 }
     }
 
-    /// Returns the payloads of the live stream's next event.
-    pub(crate) fn next_event(&mut self, prng: &mut Prng) -> Vec<String> {
+    /// Returns the messages of the live stream's next event, each with its symbol.
+    pub(crate) fn next_event(&mut self, prng: &mut Prng) -> Vec<(usize, String)> {
+        let symbol = if self.feed.symbols > 1 { prng.below(self.feed.symbols) } else { 0 };
+        self.payloads(symbol, prng).into_iter().map(|payload| (symbol, payload)).collect()
+    }
+
+    fn payloads(&mut self, symbol: usize, prng: &mut Prng) -> Vec<String> {
         let id = self.sent.len() + 1;
         let trade = |id: usize| format!(r#"{{"type":"trade","id":{id}}}"#);
         match self.feed.content {
+            _ if self.feed.rare > 0.0 && prng.chance(self.feed.rare) => vec![format!(r#"{{"type":"halt","id":{id}}}"#)],
             Content::Trades { repeats } if prng.chance(repeats) => vec![trade(900_000_000 + prng.below(3))],
             Content::Trades { .. } => vec![trade(id)],
             Content::Cycle => vec![trade(id % 3)],
-            Content::Book => vec![format!(r#"{{"type":"update","id":{id}}}"#)],
+            Content::Book => {
+                self.books[symbol] += 1;
+                vec![format!(r#"{{"type":"update","book":"S{symbol}","id":{}}}"#, self.books[symbol])]
+            }
             Content::Numbered { reset_after, tickers } => {
                 self.number = self.number % reset_after + 1;
                 let kinds = ["trade"].into_iter().chain(tickers.then_some("ticker"));
@@ -170,13 +214,18 @@ impl Server {
         self.feed.has_welcome.then(|| format!(r#"{{"type":"welcome","connection":{socket}}}"#).into())
     }
 
-    /// Returns the messages that a connection gets when its subscription takes effect.
-    pub(crate) fn preamble(&self) -> Vec<Bytes> {
-        let acks = (0..self.feed.acks).map(|ack| format!(r#"{{"type":"subscribed","channel":{ack}}}"#).into());
-        let snapshot = (self.feed.content == Content::Book)
-            .then(|| format!(r#"{{"type":"snapshot","id":{}}}"#, self.sent.len()).into());
-        let replay = self.sent[self.sent.len().saturating_sub(self.feed.replay)..].iter();
-        acks.chain(snapshot).chain(replay.map(|message| message.payload.clone())).collect()
+    /// Returns the messages that a connection gets when one of its subscription messages takes effect, with their symbols.
+    pub(crate) fn preamble(&self, request: usize) -> Vec<(usize, Bytes)> {
+        let acks = (0..if request == 0 { self.feed.acks } else { 0 })
+            .map(|ack| (0, format!(r#"{{"type":"subscribed","channel":{ack}}}"#).into()));
+        let is_requested = |symbol: usize| self.feed.request_of(symbol) == request;
+        let books = (0..self.feed.symbols).filter(|symbol| self.feed.content == Content::Book && is_requested(*symbol));
+        let snapshots = books.map(|symbol| {
+            (symbol, format!(r#"{{"type":"snapshot","book":"S{symbol}","id":{}}}"#, self.books[symbol]).into())
+        });
+        let latest = self.sent[self.sent.len().saturating_sub(self.feed.replay)..].iter();
+        let replay = latest.filter(|it| is_requested(it.symbol)).map(|it| (it.symbol, it.payload.clone()));
+        acks.chain(snapshots).chain(replay).collect()
     }
 
     /// A heartbeat, and the time until the next in milliseconds.

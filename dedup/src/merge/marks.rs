@@ -1,0 +1,237 @@
+//! Connects the merge to the ledger: passes marks and the outcomes of frames on, and says which marks decisions wait for.
+//!
+//! A subscription that supplies no marks, such as one relayed by an older release, is presumed to be subscribed when it
+//! connects and alive when a frame is read, and to continue any subscription that it is aligned with.
+
+use super::Merge;
+use crate::ledger::{Gap, Position};
+use crate::member::{MergeInput, Side};
+use crate::recurring::WrittenKinds;
+use crate::{DiscardReason, Frame, Mark, Notice, SubscriptionId};
+
+/// Interval between the marks that both subscriptions are asked for while one of them waits for alignment.
+const MARK_INTERVAL_MS: u64 = 1_000;
+/// Maximum number of gaps kept until the caller takes them. Further ones extend the last.
+const GAPS_MAX: usize = 256;
+
+impl<P> Merge<P> {
+    /// Declares whether this side's current and later subscriptions supply marks. By default they do not. Call it before
+    /// announcing a subscription, or directly after a takeover.
+    pub fn expect_marks(&mut self, side: Side, has_marks: bool) {
+        self.expects_marks[side.index()] = has_marks;
+    }
+
+    /// Applies a mark of this subscription, after all its earlier frames.
+    pub fn mark(&mut self, subscription: SubscriptionId, mark: Mark, now_ms: u64) {
+        self.advance(now_ms);
+        let Ok((_, member)) = self.recipient(subscription) else { return };
+        let frames = member.next_index - 1;
+        member.note_mark(mark);
+        match mark {
+            Mark::Subscribed { at_ms, confirmation } => self.ledger.subscribed(subscription, at_ms, confirmation),
+            Mark::Alive { at_ms } => self.ledger.alive(subscription, frames, at_ms),
+        }
+        for side in Side::BOTH {
+            if let Some(joining) = self.joining_mut(side) {
+                joining.note_evidence();
+            }
+        }
+        self.settle();
+        self.update_ledger();
+        self.expire();
+        for side in Side::BOTH {
+            self.settle_omission(side);
+        }
+    }
+
+    /// Returns the time at or after which this side should send a ping, because a decision waits for its answer.
+    pub fn mark_wanted_ms(&mut self, side: Side) -> Option<u64> {
+        let expiry_ms = self.aligned_mut(side).map(|aligned| aligned.slot).and_then(|slot| self.window.expiry_ms(slot));
+        let member = self.members[side.index()].as_ref().filter(|member| member.live && member.has_marks)?;
+        let other = self.members[side.other().index()].as_ref();
+        let late_ms = self.watch.late_ms();
+
+        let omission_ms = member.omission.map(|omission| omission.since_ms + late_ms);
+        let mut wanted = vec![expiry_ms, omission_ms, self.ledger.unjoined_from_ms(member.id)];
+        if let Some(other) = other {
+            wanted.push(self.ledger.unjoined_from_ms(other.id));
+            wanted.push(other.held.front().map(|held| held.at_ms + late_ms));
+            wanted.push(other.suspects.last().map(|suspect| suspect.at_ms + late_ms));
+            let is_aligning = other.live && (member.joining().is_some() || other.joining().is_some());
+            if let Some(ready_ms) = member.ready_ms().zip(other.ready_ms()).filter(|_| is_aligning) {
+                wanted.push(Some(ready_ms.0.max(ready_ms.1)));
+                wanted.push(Some(member.alive_ms + MARK_INTERVAL_MS));
+            }
+        }
+        wanted.into_iter().flatten().filter(|wanted_ms| *wanted_ms > member.alive_ms).min()
+    }
+
+    /// Continues the ledger of an earlier owner. Call it directly after creating the merge, before any frame or mark.
+    ///
+    /// The topic is complete through `through_ms`. If `is_continued`, the owner's subscription has delivered every later
+    /// message. Otherwise there is a gap, which lasts at least until `doubt_until_ms`.
+    pub fn continue_from(&mut self, through_ms: u64, is_continued: bool, doubt_until_ms: u64) {
+        self.ledger.continue_from(through_ms);
+        self.doubt_until_ms = doubt_until_ms.max(through_ms);
+        self.ledger.update(self.position());
+        let Some(own) = self.members[Side::Own.index()].as_mut() else { return };
+        own.expect_marks(self.expects_marks[Side::Own.index()]);
+        let id = own.id;
+        self.open_claim(Side::Own);
+        if is_continued {
+            self.ledger.link(id, through_ms);
+        } else {
+            self.ledger.discarded(id, self.doubt_until_ms);
+        }
+    }
+
+    /// Reports the gap after a takeover, if there is one, without waiting for the first record.
+    pub fn report_open_gap(&mut self, now_ms: u64) {
+        self.advance(now_ms);
+        self.update_ledger();
+        let own = self.members[Side::Own.index()].as_ref().filter(|own| own.live);
+        let id = own.map(|own| own.id);
+        // The frames that were taken over follow the gap.
+        self.ledger.before_writing(id, Position { assigned: 0, ..self.position() });
+        self.collect_gaps();
+    }
+
+    /// Notes that the owner's subscription has omitted messages since this time, as the former owner had found.
+    pub fn own_is_incomplete(&mut self, since_ms: u64) {
+        self.distrust(Side::Own, since_ms);
+    }
+
+    /// Notes that the former owner's subscription delivered until this time. If this node's subscription later proves to
+    /// omit messages, a gap begins there.
+    pub fn own_is_alone_since(&mut self, at_ms: u64) {
+        self.watch.backdate_solo(Side::Own, at_ms);
+    }
+
+    /// Returns the time before which every message is in the topic or in a reported gap; `None` until the stream has begun.
+    pub fn complete_through_ms(&self) -> Option<u64> {
+        self.ledger.complete_through_ms()
+    }
+
+    /// Takes the gaps since the last call. [`Notice::AlignedByFiat`] reports the same gaps in less detail.
+    pub fn take_gaps(&mut self) -> Vec<Gap> {
+        std::mem::take(&mut self.gaps)
+    }
+
+    /// Applies a change that tests the ledger.
+    #[cfg(feature = "faults")]
+    pub fn experiment(&mut self, experiment: crate::Experiment) {
+        self.ledger.set_bug(experiment.bug);
+        self.guess_seed = experiment.guess_seed;
+    }
+
+    /// Returns a random number below `choices` if this merge is to guess at random, which only an experiment asks for.
+    #[inline]
+    pub(super) fn guess(&self, choices: usize) -> Option<usize> {
+        let seed = self.guess_seed.filter(|_| cfg!(feature = "faults"))?;
+        let [own, standby] = self.counts.received;
+        let state =
+            [self.now_ms, own, standby, self.counts.accepted, self.counts.discarded.iter().sum(), choices as u64];
+        let hash = xxhash_rust::xxh3::xxh3_64_with_seed(state.map(u64::to_le_bytes).as_flattened(), seed);
+        Some(hash as usize % choices)
+    }
+
+    pub(super) fn position(&self) -> Position {
+        Position { now_ms: self.now_ms, assigned: self.queue.assigned() }
+    }
+
+    /// Begins the claim of the side's current subscription.
+    pub(super) fn open_claim(&mut self, side: Side) {
+        let Some(member) = &self.members[side.index()] else { return };
+        self.ledger.open(member.id, member.opened_ms);
+        self.ledger.set_closed(member.id, !member.live);
+        if let Some(subscribed) = member.subscribed {
+            self.ledger.subscribed(member.id, subscribed.at_ms, subscribed.confirmation);
+        }
+    }
+
+    /// Tells the ledger which frames have been decided. Must not be called while frames are between two buffers.
+    pub(super) fn update_ledger(&mut self) {
+        for member in self.members.iter_mut().flatten() {
+            if let Some((frames, at_ms)) = member.presumed_alive.take() {
+                self.ledger.alive(member.id, frames, at_ms);
+            }
+            self.ledger.decided(member.id, member.decided_frames());
+        }
+        self.ledger.update(self.position());
+        self.ledger.committed(self.queue.committed());
+        self.collect_gaps();
+    }
+
+    /// Reports an open gap ahead of the subscription's next record.
+    #[inline]
+    pub(super) fn before_writing(&mut self, subscription: SubscriptionId) {
+        if self.ledger.is_interrupted() {
+            self.ledger.before_writing(Some(subscription), self.position());
+            self.collect_gaps();
+        }
+    }
+
+    fn collect_gaps(&mut self) {
+        for gap in self.ledger.take_gaps() {
+            let subscription = gap.subscription.unwrap_or(SubscriptionId::NONE);
+            for member in self.members.iter_mut().flatten().filter(|member| member.id == subscription) {
+                member.first_kinds.get_or_insert(WrittenKinds::NONE);
+            }
+            let (last_before_ms, first_after_ms) = (Some(gap.from_ms), gap.to_ms);
+            self.notify(Notice::AlignedByFiat { subscription, last_before_ms, first_after_ms });
+            let is_full = self.gaps.len() >= GAPS_MAX;
+            match self.gaps.last_mut().filter(|_| is_full) {
+                Some(last) => (last.from_ms, last.to_ms) = (last.from_ms.min(gap.from_ms), last.to_ms.max(gap.to_ms)),
+                None => self.gaps.push(gap),
+            }
+        }
+    }
+
+    /// Accounts for a frame that is neither written nor a duplicate. A subscription's frames are discarded oldest first.
+    pub(super) fn discard(&mut self, side: Side, frame: &Frame<P>, at_ms: u64, reason: DiscardReason) {
+        self.counts.discarded[reason as usize] += 1;
+        self.ledger.decided(frame.subscription, frame.index - 1);
+        self.ledger.update(self.position());
+        self.ledger.discarded(frame.subscription, at_ms);
+        self.ledger.update(self.position());
+        self.collect_gaps();
+        if side == Side::Standby {
+            self.resolve_after_all(frame.subscription, frame.index);
+        }
+    }
+
+    /// Withdraws the claim of a subscription that has omitted messages since this time. While the subscription messages
+    /// are being changed, each side is meant to lack some channels.
+    pub(super) fn distrust(&mut self, side: Side, since_ms: u64) {
+        if let Some(member) = self.members[side.index()].as_ref().filter(|_| !self.is_resubscribing) {
+            self.ledger.distrust(member.id, since_ms);
+            self.ledger.update(self.position());
+            self.collect_gaps();
+        }
+    }
+
+    /// Returns whether the side's subscription is live, aligned, and could continue the stream alone without a gap.
+    pub(super) fn can_continue(&self, side: Side) -> bool {
+        let member = self.members[side.index()].as_ref();
+        member.is_some_and(|member| member.is_live_and_aligned() && self.ledger.can_continue(member.id))
+    }
+
+    /// Presumes that an aligned subscription continues the other one, if either supplies no marks to prove it.
+    pub(super) fn presume_continuity(&mut self, side: Side) {
+        let lacks_marks = |member: &MergeInput<P>| !member.has_marks;
+        if let Some(member) = &self.members[side.index()]
+            && self.members.iter().flatten().any(lacks_marks)
+        {
+            self.ledger.link(member.id, self.now_ms);
+        }
+    }
+
+    /// Returns whether this side is known to have delivered all that it will of the messages that the other side had
+    /// received by `at_ms`.
+    pub(super) fn is_alive_past(&self, side: Side, at_ms: u64) -> bool {
+        match &self.members[side.index()] {
+            Some(member) if member.has_marks => member.alive_ms >= at_ms + self.watch.late_ms(),
+            _ => self.watch.comparable_until_ms().is_some_and(|read_ms| read_ms >= at_ms),
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Omissions of a subscription that is alive, which only the comparison with the other one can reveal.
+//!
+//! A *suspect* is a live message that a joining subscription delivered before the point at which it was aligned, and the
+//! other one did not. Its place in the stream has passed, so it is not written. Unless the other subscription delivers it
+//! late, it is reported as a gap.
+
+use super::Merge;
+use crate::evidence::FrameSample;
+use crate::ledger::SKEW_MS;
+use crate::{Notice, Side};
+
+impl<P> Merge<P> {
+    /// Remembers those of a subscription's discarded frames that the other subscription should have delivered: it had
+    /// taken effect by then, and their kind is data.
+    pub(super) fn suspect(&mut self, side: Side, mut discarded: Vec<FrameSample>) {
+        let other = self.members[side.other().index()].as_ref().filter(|other| other.has_marks);
+        let Some(other) = other.map(|other| other.id) else { return };
+        discarded.retain(|sample| {
+            self.kinds.is_data(sample.shape)
+                && self.ledger.had_begun(other, sample.at_ms)
+                && !self.window.has(sample.fingerprint)
+        });
+        if let Some(member) = &mut self.members[side.index()] {
+            member.suspects = discarded;
+        }
+    }
+
+    /// Reports this side's suspect messages that are still missing once the other side cannot deliver them any more.
+    pub(super) fn settle_suspects(&mut self, side: Side, is_final: bool) {
+        let Some(last) = self.members[side.index()].as_ref().and_then(|member| member.suspects.last()) else { return };
+        if !is_final && self.other_carries(side) && !self.is_alive_past(side.other(), last.at_ms) {
+            return;
+        }
+        let Some(member) = &mut self.members[side.index()] else { return };
+        let mut missing = std::mem::take(&mut member.suspects);
+        missing.retain(|suspect| !self.window.has(suspect.fingerprint));
+        let (Some(first), Some(last)) = (missing.first(), missing.last()) else { return };
+        let subscription = self.members[side.other().index()].as_ref().map(|other| other.id);
+        if let Some(subscription) = subscription.filter(|_| !self.is_resubscribing) {
+            let from_ms = first.at_ms.saturating_sub(SKEW_MS);
+            self.notify(Notice::Unproven { subscription, side: side.other(), from_ms, to_ms: last.at_ms });
+        }
+    }
+
+    /// Reports the period in which a side was the only one, if it is alive and still lacks messages. One that does not
+    /// answer has failed only since its last mark, and one that has delivered its backlog was merely late.
+    pub(super) fn settle_omission(&mut self, side: Side) {
+        let Some(member) = &self.members[side.index()] else { return };
+        let Some(omission) = member.omission.filter(|it| self.is_alive_past(side, it.since_ms)) else { return };
+        let subscription = member.id;
+        if let Some(member) = &mut self.members[side.index()] {
+            member.omission = None;
+        }
+        if self.watch.has_run(side) {
+            self.notify(Notice::Unproven { subscription, side, from_ms: omission.from_ms, to_ms: omission.to_ms });
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! The gaps that have been reported as events, and that no committed record carries yet.
+
+use crate::completeness::{BatchCompleteness, GapCause, ReportedGap};
+
+/// Maximum number of entries. Further gaps widen the last one.
+const ENTRIES_MAX: usize = 64;
+
+#[derive(Debug, Default)]
+pub(crate) struct GapLog {
+    /// Each gap, with the sequence of the last record before it.
+    entries: Vec<(u64, ReportedGap)>,
+    /// The number of entries, from the first on, that have been handed to the producer.
+    sent: usize,
+    /// The number of entries that this epoch has committed.
+    committed: u32,
+    /// What the records that were last handed to the producer say.
+    batch: BatchCompleteness,
+    /// Changes whenever the entries do.
+    revision: u64,
+}
+
+impl GapLog {
+    /// Adds a gap that follows the record with this sequence; with 0, the next record carries it.
+    pub(crate) fn add(&mut self, gap: ReportedGap, after_sequence: u64) {
+        self.revision += 1;
+        let is_full = self.entries.len() >= ENTRIES_MAX;
+        // Messages are dropped and rejected one at a time.
+        let is_piecemeal = matches!(gap.cause, GapCause::BufferFull | GapCause::RecordRejected);
+        let joins = |last: &ReportedGap| {
+            let is_adjacent = is_piecemeal || (last.from_ms..=last.to_ms).contains(&gap.from_ms);
+            is_full || last.cause == gap.cause && last.filled == gap.filled && is_adjacent
+        };
+        match self.entries[self.sent..].last_mut().filter(|(_, last)| joins(last)) {
+            // Without space, a gap had better stay open than have another one marked as filled.
+            Some(_) if is_full && gap.filled => {}
+            Some((_, last)) => {
+                last.from_ms = last.from_ms.min(gap.from_ms);
+                last.to_ms = last.to_ms.max(gap.to_ms);
+                last.filled &= gap.filled;
+            }
+            None => self.entries.push((after_sequence, gap)),
+        }
+    }
+
+    /// Begins a new epoch, whose first record carries all entries.
+    pub(crate) fn begin_epoch(&mut self) {
+        for (after_sequence, _) in &mut self.entries {
+            *after_sequence = 0;
+        }
+        self.sent = 0;
+        self.committed = 0;
+    }
+
+    pub(crate) fn unwritten(&self) -> impl Iterator<Item = ReportedGap> {
+        self.entries.iter().map(|(_, gap)| *gap)
+    }
+
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Returns the last record before the next gap that lies beyond this sequence. A batch should end there, so that the
+    /// first record after the gap carries it.
+    pub(crate) fn next_boundary(&self, sequence: u64) -> Option<u64> {
+        self.entries.iter().map(|(after, _)| *after).filter(|after| *after > sequence).min()
+    }
+
+    /// Limits a "complete through" time to what the topic itself shows: it does not pass a gap that no record carries.
+    pub(crate) fn bound(&self, complete_through_ms: u64) -> u64 {
+        self.unwritten().filter(|gap| !gap.filled).map(|gap| gap.from_ms).fold(complete_through_ms, u64::min)
+    }
+
+    /// Notes that the records up to this sequence are being handed to the producer.
+    pub(crate) fn send(&mut self, last_sequence: u64, complete_through_ms: u64) {
+        let due = self.entries.iter().rposition(|(after, _)| *after < last_sequence).map_or(0, |last| last + 1);
+        self.sent = self.sent.max(due);
+        self.batch = BatchCompleteness {
+            complete_through_ms: self.bound(complete_through_ms),
+            gap_count: self.committed.saturating_add(self.sent as u32),
+            new_gaps: self.unwritten().take(self.sent).collect(),
+        };
+    }
+
+    pub(crate) fn batch(&self) -> &BatchCompleteness {
+        &self.batch
+    }
+
+    /// Notes that the records that were last handed to the producer are committed.
+    pub(crate) fn committed(&mut self) {
+        self.revision += self.sent as u64;
+        self.committed = self.committed.saturating_add(self.sent as u32);
+        self.entries.drain(..std::mem::take(&mut self.sent));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gap_goes_with_the_first_record_after_it_and_holds_completeness_back_until_that_is_committed() {
+        let gap = ReportedGap::new(100, 200, GapCause::NotSubscribed);
+        let mut log = GapLog::default();
+        log.add(gap, 7);
+        assert_eq!(log.next_boundary(3), Some(7));
+
+        let mut write = |last_sequence: u64, is_committed: bool| {
+            log.send(last_sequence, 500);
+            let BatchCompleteness { complete_through_ms, gap_count, new_gaps } = log.batch().clone();
+            if is_committed {
+                log.committed();
+            }
+            (complete_through_ms, gap_count, new_gaps)
+        };
+        assert_eq!(write(7, true), (100, 0, vec![]));
+        assert_eq!(write(9, false), (100, 1, vec![gap]));
+        assert_eq!(write(9, true), (100, 1, vec![gap]), "an aborted transaction is repeated");
+        assert_eq!(write(12, true), (500, 1, vec![]));
+    }
+
+    #[test]
+    fn many_gaps_take_bounded_space_and_stay_covered() {
+        let mut log = GapLog::default();
+        for number in 0..1_000 {
+            log.add(ReportedGap::new(number * 10, number * 10 + 1, GapCause::NotSubscribed), number);
+        }
+        assert_eq!(log.unwritten().count(), ENTRIES_MAX);
+        assert!((0..1_000).all(|number| log.unwritten().any(|gap| (gap.from_ms..=gap.to_ms).contains(&(number * 10)))));
+    }
+}

@@ -1,0 +1,58 @@
+//! The bodies of [`Relayed::Ledger`](crate::Relayed::Ledger), as JSON. Nodes of different releases exchange them: never
+//! rename a field, and add only fields that may be ignored.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use twinfeed_dedup::{Confirmation, Mark};
+
+use crate::completeness::ReportedGap;
+
+/// All that is known about the standby's subscription, after the frames that were sent before this message. The first
+/// message of a session is empty, and says only that this standby supplies marks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct StandbyMarks {
+    pub(crate) subscription: u64,
+    /// How long ago the `Subscribed` mark arrived, if it has.
+    pub(crate) subscribed_ago_ms: Option<u64>,
+    pub(crate) is_acknowledged: bool,
+    pub(crate) is_single_request: bool,
+    /// The latest `Alive` mark, or an earlier time, on the owner's clock.
+    pub(crate) alive_ms: Option<u64>,
+}
+
+impl StandbyMarks {
+    /// Returns the marks, for an owner that has received the message at this time.
+    pub(crate) fn marks(self, now_ms: u64) -> impl Iterator<Item = Mark> {
+        let confirmation = match (self.is_acknowledged, self.is_single_request) {
+            (true, _) => Confirmation::Acknowledged,
+            (false, true) => Confirmation::SingleRequest,
+            (false, false) => Confirmation::SeveralRequests,
+        };
+        let subscribed = self
+            .subscribed_ago_ms
+            .map(|ago_ms| Mark::Subscribed { at_ms: now_ms.saturating_sub(ago_ms), confirmation });
+        subscribed.into_iter().chain(self.alive_ms.map(|at_ms| Mark::Alive { at_ms: at_ms.min(now_ms) }))
+    }
+}
+
+/// The state of the owner's ledger. Each message supersedes the last.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct OwnerLedger {
+    /// Every earlier message is in the topic, or in a gap that a committed record carries. Unix milliseconds.
+    pub(crate) complete_through_ms: Option<u64>,
+    /// The gaps that no committed record carries yet.
+    pub(crate) unwritten: Vec<ReportedGap>,
+    /// A decision waits for an `Alive` mark at or after this time, on the owner's clock.
+    pub(crate) mark_wanted_ms: Option<u64>,
+}
+
+pub(crate) fn encode(message: &impl Serialize) -> Bytes {
+    serde_json::to_vec(message).expect("a ledger message holds only numbers and names").into()
+}
+
+/// Returns `None` for a body that this release cannot read. Ignoring one can only delay redundancy or widen a gap.
+pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
+    serde_json::from_slice(body).ok()
+}

@@ -1,0 +1,110 @@
+//! An owner's part of the ledger: it passes marks to the merge, reports the merge's gaps, and keeps the standby informed.
+
+use twinfeed_dedup::{Mark, Notice, Side, SubscriptionId};
+
+use super::{OwnerSessionState, Resubscription, StreamOwner, holdback::RelayItem};
+use crate::{
+    gaps::{
+        log::GapLog,
+        messages::{OwnerLedger, StandbyMarks},
+    },
+    io::Now,
+};
+
+/// A period without a subscription, in Unix milliseconds.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Gap {
+    pub(crate) from_ms: u64,
+    pub(crate) to_ms: u64,
+    /// The sequence of the last record before the gap.
+    pub(crate) after_sequence: u64,
+    /// Maximum number of messages duplicated around the gap, if the subscriptions overlapped without being aligned.
+    pub(crate) duplicates_max: u64,
+    /// The subscription that is written after the gap, if known.
+    pub(crate) subscription: Option<SubscriptionId>,
+}
+
+impl StreamOwner {
+    /// Applies a mark of this node's primary connection. It waits for frames that are held back for their sequence numbers.
+    pub(crate) fn own_mark(&mut self, mark: Mark, now_ms: u64) {
+        self.waiting_marks.note(mark);
+        self.release(now_ms);
+    }
+
+    pub(super) fn apply_waiting_marks(&mut self, now_ms: u64) {
+        if let Some(own) = self.own.filter(|_| self.order.as_ref().is_none_or(|order| order.is_empty())) {
+            for mark in std::mem::take(&mut self.waiting_marks).marks() {
+                self.merge.mark(own, mark, now_ms);
+            }
+        }
+    }
+
+    /// Handles the standby's marks.
+    pub(crate) fn standby_marks(&mut self, marks: StandbyMarks, now_ms: u64) {
+        let Some(standby) = self.standby.as_mut().filter(|standby| !standby.has_ended()) else { return };
+        standby.has_marks = true;
+        if marks.subscription != 0 {
+            self.merge_or_hold(RelayItem::Marks(marks), now_ms);
+        }
+    }
+
+    /// Returns the time before which every message is in the topic or in a reported gap, in Unix milliseconds.
+    pub(crate) fn complete_through_ms(&self, now: Now) -> Option<u64> {
+        self.merge.complete_through_ms().map(|through_ms| self.clock.wall_ms(through_ms, now))
+    }
+
+    /// Returns whether a decision waits for a mark that this side's ping would give now.
+    pub(crate) fn wants_ping(&mut self, side: Side, now_ms: u64) -> bool {
+        self.merge.mark_wanted_ms(side).is_some_and(|wanted_ms| wanted_ms <= now_ms)
+    }
+
+    /// Asks the standby for the mark that a decision waits for. Called on each tick.
+    pub(super) fn request_standby_mark(&mut self, now_ms: u64) {
+        let wanted_ms = self.merge.mark_wanted_ms(Side::Standby).filter(|wanted_ms| *wanted_ms <= now_ms);
+        if let Some(standby) = self.standby.as_mut().filter(|_| !self.has_local_secondary) {
+            standby.mark_wanted_ms = wanted_ms.or(standby.mark_wanted_ms);
+        }
+    }
+
+    /// Returns the state of the ledger if the standby does not have it. It precedes any ack that is due.
+    pub(crate) fn next_ledger(&mut self, gaps: &GapLog, now: Now) -> Option<OwnerLedger> {
+        let complete_through_ms = self.complete_through_ms(now).map(|through_ms| gaps.bound(through_ms));
+        let standby = self.standby.as_mut().filter(|it| matches!(it.session, OwnerSessionState::Established))?;
+        let state = (self.merge.complete_through_ms(), standby.mark_wanted_ms, gaps.revision());
+        (standby.ledger_sent.replace(state) != Some(state)).then(|| OwnerLedger {
+            complete_through_ms,
+            unwritten: gaps.unwritten().collect(),
+            mark_wanted_ms: standby.mark_wanted_ms,
+        })
+    }
+
+    /// Returns the merge's notices and gaps since the last call.
+    pub(crate) fn take_notices(&mut self, now: Now) -> (Vec<Notice>, Vec<Gap>) {
+        let mut notices = self.merge.take_notices();
+        notices.retain(|notice| match *notice {
+            Notice::MayDuplicate { frames, .. } => {
+                self.duplicates_max += frames;
+                false
+            }
+            Notice::AlignedByFiat { last_before_ms, .. } => last_before_ms.is_none(),
+            Notice::Unproven { .. } => self.resubscription.is_none(),
+            _ => true,
+        });
+        if self.resubscription == Some(Resubscription::OwnerReconnects) && self.merge.status().own_aligned {
+            self.resubscription = None;
+            self.merge.set_resubscribing(false);
+        }
+        let mut gaps = Vec::new();
+        for gap in self.merge.take_gaps() {
+            let (from_ms, to_ms) = self.clock.gap(gap.from_ms, gap.to_ms, now);
+            gaps.push(Gap {
+                from_ms,
+                to_ms,
+                after_sequence: gap.after_sequence,
+                duplicates_max: std::mem::take(&mut self.duplicates_max),
+                subscription: gap.subscription,
+            });
+        }
+        (notices, gaps)
+    }
+}

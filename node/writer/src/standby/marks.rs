@@ -1,0 +1,79 @@
+//! A standby's part of the ledger: it relays its connection's marks, and keeps the owner's state for a takeover.
+
+use twinfeed_dedup::{Confirmation, SubscriptionId};
+
+use super::{StandbySessionState, StreamStandby};
+use crate::{
+    gaps::messages::{OwnerLedger, StandbyMarks},
+    subscription::known_marks::KnownMarks,
+};
+
+/// The state of the marks in one relay session.
+#[derive(Debug, Default)]
+pub(super) struct MarkRelay {
+    /// The owner has been told that this standby supplies marks.
+    is_declared: bool,
+    /// The owner's clock is ahead of this node's by at least this much.
+    clock_offset_ms: Option<i64>,
+    /// The marks that were last scheduled, and whether the clock offset was known then.
+    scheduled: Option<(SubscriptionId, KnownMarks, bool)>,
+    /// Marks that wait until the frames before this index have been sent.
+    pending: Option<(SubscriptionId, u64, KnownMarks)>,
+}
+
+impl MarkRelay {
+    /// Notes a message that the owner sent at `sent_ms` by its clock. The quickest message gives the best bound, and the
+    /// bound loses a millisecond each time because clocks drift.
+    pub(super) fn note_owner_clock(&mut self, sent_ms: u64, now_ms: u64) {
+        let offset_ms = sent_ms.wrapping_sub(now_ms).cast_signed();
+        self.clock_offset_ms = self.clock_offset_ms.map(|known_ms| known_ms.saturating_sub(1)).max(Some(offset_ms));
+    }
+
+    fn owner_ms(&self, at_ms: u64) -> Option<u64> {
+        Some(at_ms.saturating_add_signed(self.clock_offset_ms?))
+    }
+}
+
+impl StreamStandby {
+    /// Schedules the marks of the live subscription, if the owner does not have them.
+    pub(crate) fn offer_marks(&mut self, marks: KnownMarks) {
+        let Some((id, next_index)) = self.retention.received() else { return };
+        let offered = Some((id, marks, self.marks.clock_offset_ms.is_some()));
+        let is_waiting = self.marks.pending.is_some_and(|(pending, ..)| pending == id);
+        if self.marks.scheduled != offered && !is_waiting {
+            self.marks.scheduled = offered;
+            self.marks.pending = Some((id, next_index, marks));
+        }
+    }
+
+    /// Returns the marks that are due. They precede any other message that is due.
+    pub(crate) fn next_marks(&mut self, now_ms: u64) -> Option<StandbyMarks> {
+        if self.session != StandbySessionState::Established {
+            return None;
+        }
+        if !std::mem::replace(&mut self.marks.is_declared, true) {
+            return Some(StandbyMarks::default());
+        }
+        let (id, _, marks) = self.marks.pending.filter(|(id, index, _)| self.has_sent(Some((*id, *index))))?;
+        self.marks.pending = None;
+        let confirmation = marks.subscribed.map(|(_, confirmation)| confirmation);
+        Some(StandbyMarks {
+            subscription: id.0,
+            subscribed_ago_ms: marks.subscribed.map(|(at_ms, _)| now_ms.saturating_sub(at_ms)),
+            is_acknowledged: confirmation == Some(Confirmation::Acknowledged),
+            is_single_request: confirmation == Some(Confirmation::SingleRequest),
+            alive_ms: marks.alive_ms.and_then(|at_ms| self.marks.owner_ms(at_ms)),
+        })
+    }
+
+    pub(crate) fn receive_ledger(&mut self, ledger: OwnerLedger) {
+        self.owner_ledger = ledger;
+    }
+
+    /// Returns whether the owner waits for a mark that a ping would give now.
+    pub(crate) fn wants_ping(&self, marks: KnownMarks, now_ms: u64) -> bool {
+        let wanted_ms = self.owner_ledger.mark_wanted_ms.filter(|_| self.session == StandbySessionState::Established);
+        let alive_ms = marks.alive_ms.and_then(|at_ms| self.marks.owner_ms(at_ms));
+        wanted_ms > alive_ms && self.marks.owner_ms(now_ms) >= wanted_ms
+    }
+}

@@ -1,0 +1,101 @@
+//! Routes one stream's marks and ledger messages by its phase, and states its completeness.
+
+use bytes::Bytes;
+use twinfeed_dedup::{Mark, Side};
+
+use super::{WriterStream, phase::StreamPhase};
+use crate::{event::Event, gaps::messages, io::Now};
+
+impl WriterStream {
+    pub(crate) fn expect_marks(&mut self) {
+        self.has_marks = true;
+    }
+
+    /// Handles a mark of one of this node's connections.
+    pub(crate) fn marked(&mut self, socket: u64, mark: Mark, now: Now) {
+        if self.numbering.socket() != Some(socket) {
+            return self.local_secondary_marked(socket, mark, now);
+        }
+        self.inbox.consumed();
+        self.marks.note(mark);
+        match &mut self.phase {
+            StreamPhase::Owner(owner) => owner.own_mark(mark, now.ms()),
+            StreamPhase::Standby(standby) => standby.offer_marks(self.marks),
+            StreamPhase::Initialising(_) | StreamPhase::Fenced => {}
+        }
+    }
+
+    /// Handles a ledger message from the other end of the relay.
+    pub(crate) fn receive_ledger_message(&mut self, body: &[u8], now: Now) {
+        match &mut self.phase {
+            StreamPhase::Owner(owner) if !self.is_leaving => {
+                if let Some(marks) = messages::decode(body) {
+                    owner.standby_marks(marks, now.ms());
+                }
+            }
+            StreamPhase::Standby(standby) => {
+                if let Some(ledger) = messages::decode(body) {
+                    standby.receive_ledger(ledger);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the next ledger message for the other end of the relay.
+    pub(crate) fn next_ledger_message(&mut self, now: Now) -> Option<Bytes> {
+        match &mut self.phase {
+            StreamPhase::Owner(owner) => owner.next_ledger(&self.account.gaps, now).map(|it| messages::encode(&it)),
+            StreamPhase::Standby(standby) if self.has_marks => {
+                standby.next_marks(now.ms()).map(|marks| messages::encode(&marks))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the connections whose mark a decision waits for.
+    pub(super) fn connections_to_ping(&mut self, now: Now) -> [Option<u64>; 2] {
+        let (primary, local_secondary) = match &mut self.phase {
+            StreamPhase::Owner(owner) => {
+                let has_local_secondary = owner.has_local_secondary();
+                (
+                    owner.wants_ping(Side::Own, now.ms()),
+                    has_local_secondary && owner.wants_ping(Side::Standby, now.ms()),
+                )
+            }
+            StreamPhase::Standby(standby) => (standby.wants_ping(self.marks, now.ms()), false),
+            StreamPhase::Initialising(_) | StreamPhase::Fenced => (false, false),
+        };
+        [self.numbering.socket().filter(|_| primary), self.local_secondary.socket().filter(|_| local_secondary)]
+    }
+
+    pub(crate) fn topic_is_complete_through(&mut self, at_ms: u64) {
+        if let StreamPhase::Initialising(init) = &mut self.phase {
+            init.complete_through_ms = init.complete_through_ms.max(Some(at_ms).filter(|at_ms| *at_ms > 0));
+        }
+    }
+
+    /// Notes the names of the channels that a new configuration adds. The standby gets them first, if there is one.
+    pub(crate) fn names_added(&mut self, names: &[String]) {
+        if let Some(owner) = self.owner() {
+            let is_standby_first = owner.has_standby() && !owner.has_local_secondary();
+            owner.merge.names_added(if is_standby_first { Side::Standby } else { Side::Own }, names);
+        }
+    }
+
+    pub(crate) fn complete_through_ms(&self, now: Now) -> Option<u64> {
+        match &self.phase {
+            StreamPhase::Owner(owner) => owner.complete_through_ms(now),
+            _ => None,
+        }
+    }
+
+    /// Writes a notice with the "complete through" time, so that consumers can tell a quiet stream from a dead one.
+    pub(crate) fn announce_completeness(&mut self, now: Now) {
+        let through_ms = self.complete_through_ms(now).filter(|_| self.settings.tells_gaps && !self.has_ready());
+        let notice: Option<Event> = through_ms.map(|through_ms| self.account.completeness_notice(through_ms, now));
+        if let Some((owner, notice)) = self.owner().zip(notice) {
+            owner.write_notice(&notice, now);
+        }
+    }
+}

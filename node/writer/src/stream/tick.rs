@@ -1,0 +1,105 @@
+//! The periodic checks of one stream.
+
+use twinfeed_dedup::Side;
+
+use super::{WriterStream, phase::StreamPhase};
+use crate::{
+    io::{ConnectionSnapshot, Now},
+    subscription::reconnect::SubscriptionLag,
+};
+
+/// The actions that a stream's tick requests from the writer.
+#[derive(Debug, Default)]
+pub(crate) struct TickActions {
+    /// Probe whether Kafka can be reached.
+    pub(crate) probe_kafka: bool,
+    /// Reconnect this node's subscription, for this reason.
+    pub(crate) reconnect: Option<String>,
+    /// Suspend reconnects for this time; 0 lifts the suspension.
+    pub(crate) away_ms: Option<u64>,
+    /// A message for the second standby is due.
+    pub(crate) notify_second_standby: bool,
+    /// The connections that should send a ping.
+    pub(crate) pings: [Option<u64>; 2],
+}
+
+impl WriterStream {
+    /// Runs the stream's periodic checks. `producing`: the writer's producer is initialised.
+    pub(crate) fn tick(
+        &mut self,
+        snapshot: &ConnectionSnapshot,
+        kafka_connected: bool,
+        producing: bool,
+        now: Now,
+    ) -> TickActions {
+        let (mut actions, mut away_until_ms) = (TickActions::default(), None);
+        let read_through_ms = self.inbox.tick(snapshot.waiting, now.ms());
+        match &mut self.phase {
+            StreamPhase::Owner(owner) => {
+                if producing && owner.in_flight.is_empty() {
+                    owner.merge.idle_flush(now.ms());
+                }
+                owner.merge.caught_up(Side::Own, read_through_ms);
+                self.account.owning(owner, producing, now);
+                owner.tick(now.ms());
+                actions.notify_second_standby =
+                    owner.recent_commits.as_mut().is_some_and(|commits| commits.tick(now.ms()));
+                owner.release(now.ms());
+                self.account.differing(&mut owner.differences, now);
+                let other_side = owner.standby_subscription().or(self.local_secondary.subscription());
+                let report = self.account.report();
+                let both_deliver = report.covered || report.local_secondary_covers();
+                let verdict = self.exclusive.tick(other_side, both_deliver, now.ms());
+                verdict.iter().for_each(|verdict| self.account.session_verdict(*verdict, now));
+                owner.suspend_ms = self.exclusive.suspend_ms(now.ms());
+            }
+            StreamPhase::Standby(standby) => {
+                actions.probe_kafka = standby.tick(read_through_ms, now.ms());
+                standby.offer_marks(self.marks);
+                standby.is_subscribing = self.has_marks && !self.marks.has_all_channels(now.ms());
+                away_until_ms = standby.suspended_until_ms(now.ms());
+                self.account.standing(standby, now);
+                self.numbers
+                    .iter_mut()
+                    .for_each(|numbers| numbers.review(|| standby.retention.surplus().collect(), now.ms()));
+            }
+            StreamPhase::Initialising(init) => self.account.initialising(&init.retention, now),
+            StreamPhase::Fenced => {}
+        }
+        self.tick_local_secondary(snapshot.stand_in.as_deref(), now);
+        self.limit(now);
+        actions.pings = self.connections_to_ping(now);
+        actions.away_ms = self.away.update(away_until_ms, now.ms());
+        actions.reconnect = self.reconnect_reason(now);
+        self.account.tick(&snapshot.subscription, kafka_connected, now);
+        actions
+    }
+
+    /// Returns a reason to reconnect this node's subscription: it has been behind the other for too long, or is too old.
+    fn reconnect_reason(&mut self, now: Now) -> Option<String> {
+        if self.must_resume {
+            return Some("the new owner resumes from the last committed record".to_owned());
+        }
+        let report = self.account.report();
+        let (keeps_up, for_ms) = match &self.phase {
+            StreamPhase::Owner(_) => (report.covered || report.local_secondary_covers(), report.lines.own_behind_ms),
+            StreamPhase::Standby(standby) => (report.redundant, standby.behind_ms()),
+            StreamPhase::Initialising(_) | StreamPhase::Fenced => (false, 0),
+        };
+        let lag = match for_ms {
+            0 if keeps_up => SubscriptionLag::KeepsUp,
+            0 => SubscriptionLag::Unknown,
+            for_ms => SubscriptionLag::Behind { for_ms },
+        };
+        if self.renewal.is_due(lag, self.settings.behind_ms_max, now.ms()) {
+            let why = format!(
+                "it has been behind the other subscription for {for_ms} ms (twinfeed.websocket.behind.timeout.ms)"
+            );
+            return Some(why);
+        }
+        let (age_ms_max, is_owner) = (self.settings.age_ms_max, matches!(self.phase, StreamPhase::Owner(_)));
+        self.renewal.is_old(lag, age_ms_max, is_owner, now).then(|| {
+            format!("it is older than {age_ms_max} ms, and the other subscription carries the stream (twinfeed.websocket.age.max.ms)")
+        })
+    }
+}

@@ -1,0 +1,250 @@
+//! The feed connections of the simulated nodes: subscribing, pings, timeouts, and the network to the server.
+
+use bytes::Bytes;
+use twinfeed_writer::{
+    Fact,
+    frame::{EndKind, FeedEvent, Frame, FrameKind},
+    marks::{Confirmation, MarkSource},
+};
+
+use crate::{
+    cluster::{Cluster, NodeStep, STREAM, Step},
+    server::{Connection, Health, Message},
+};
+
+pub(crate) const RECONNECT_US: u64 = 200_000;
+/// The defaults of the feed client.
+const PING_INTERVAL_MS: u64 = 10_000;
+const PONG_TIMEOUT_MS: u64 = 15_000;
+
+/// What a server sends.
+#[derive(Debug)]
+pub(crate) enum Packet {
+    Data(Bytes),
+    Pong(u64),
+    /// The acknowledgement of the last subscription message.
+    LastAck,
+}
+
+/// A step of one connection.
+#[derive(Debug)]
+pub(crate) enum ConnectionStep {
+    /// The subscription message at this position takes effect.
+    Subscribe(usize),
+    LastRequestSent,
+    Heartbeat,
+    /// The server writes a message that it has delayed.
+    Write(Bytes),
+    Arrive(Packet),
+}
+
+/// A node's end of a connection.
+#[derive(Debug, Default)]
+pub(crate) struct Client {
+    marks: MarkSource,
+    pinged_ms: u64,
+    heard_ms: u64,
+}
+
+impl Cluster {
+    pub(crate) fn connect(&mut self, node: usize) {
+        let socket = self.prng.next() >> 20 | 1;
+        let now_ms = self.now().us / 1_000;
+        let client = Client { marks: MarkSource::default(), pinged_ms: now_ms, heard_ms: now_ms };
+        let connection = Connection { node, requests: 0, health: Health::Good, last_arrival_us: 0, client };
+        self.server.connections.insert(socket, connection);
+        self.nodes[node].socket = Some(socket);
+        self.feed(node, FeedEvent::Opened { subscription: socket, connect_ms: 1 });
+        if let Some(welcome) = self.server.welcome(socket) {
+            self.transmit(socket, Packet::Data(welcome));
+        }
+        let feed = self.server.feed.clone();
+        for request in 0..feed.requests {
+            self.after_ms(
+                request as u64 * feed.pace_ms + feed.subscribe_ms,
+                socket,
+                ConnectionStep::Subscribe(request),
+            );
+        }
+        if !feed.is_acknowledged {
+            self.after_ms((feed.requests as u64 - 1) * feed.pace_ms, socket, ConnectionStep::LastRequestSent);
+        }
+        if let Some((_, every_ms)) = self.server.heartbeat(socket, 0) {
+            self.after_ms(every_ms, socket, ConnectionStep::Heartbeat);
+        }
+    }
+
+    pub(crate) fn disconnect(&mut self, node: usize) {
+        let Some(subscription) = self.nodes[node].socket.take() else { return };
+        self.server.connections.remove(&subscription);
+        self.feed(node, FeedEvent::Closed { subscription, kind: EndKind::Restart, reason: "closed".to_owned() });
+        self.plan(node, RECONNECT_US, NodeStep::Connect);
+    }
+
+    pub(crate) fn set_health(&mut self, node: usize, health: Health) {
+        self.note(|| format!("n{node} is {health:?}"));
+        if let Some(connection) = self.connection_of(node) {
+            connection.health = health;
+        }
+    }
+
+    /// Cuts a node's path to the server for a while. Everything that was sent meanwhile arrives afterwards.
+    pub(crate) fn stall(&mut self, node: usize, ms: u64) {
+        self.note(|| format!("n{node} stalls for {ms} ms"));
+        let until_us = self.now_us + ms * 1_000;
+        if let Some(connection) = self.connection_of(node) {
+            connection.last_arrival_us = connection.last_arrival_us.max(until_us);
+        }
+    }
+
+    /// Sends the next events of the live stream now.
+    pub(crate) fn publish(&mut self, events: usize) {
+        for _ in 0..events {
+            for (symbol, payload) in self.server.next_event(&mut self.prng) {
+                self.send_of(symbol, &payload);
+            }
+        }
+    }
+
+    /// Sends a message that is not part of the judged stream to one node.
+    pub(crate) fn send_to(&mut self, node: usize, payload: &str) {
+        if let Some(socket) = self.nodes[node].socket {
+            self.transmit(socket, Packet::Data(Bytes::copy_from_slice(payload.as_bytes())));
+        }
+    }
+
+    pub(crate) fn send(&mut self, payload: &str) {
+        self.send_of(0, payload);
+    }
+
+    fn send_of(&mut self, symbol: usize, payload: &str) {
+        let payload = Bytes::copy_from_slice(payload.as_bytes());
+        self.server.sent.push(Message { sent_us: self.now_us, symbol, payload });
+        let request = self.server.feed.request_of(symbol);
+        let subscribed = self.server.connections.iter().filter(|(_, connection)| request < connection.requests);
+        for (socket, health) in subscribed.map(|(socket, connection)| (*socket, connection.health)).collect::<Vec<_>>()
+        {
+            let position = match health {
+                Health::Good | Health::HalfOpen => self.server.sent.len() - 1,
+                Health::Silent => continue,
+                Health::Stuck(position) => position,
+            };
+            self.write(socket, symbol, self.server.sent[position].payload.clone());
+        }
+    }
+
+    /// Writes a symbol's message after the delay that this connection has for the symbol.
+    fn write(&mut self, socket: u64, symbol: usize, payload: Bytes) {
+        match self.server.feed.delay_ms(socket, symbol) {
+            0 => self.transmit(socket, Packet::Data(payload)),
+            delay_ms => self.after_ms(delay_ms, socket, ConnectionStep::Write(payload)),
+        }
+    }
+
+    fn transmit(&mut self, socket: u64, packet: Packet) {
+        let Some(connection) = self.server.connections.get_mut(&socket) else { return };
+        if connection.health == Health::HalfOpen {
+            return;
+        }
+        let delay_us = self.server.feed.latency_ms[connection.node] * 1_000 + self.prng.between_ms(0.0, 3.0);
+        connection.last_arrival_us = connection.last_arrival_us.max(self.now_us + delay_us);
+        self.agenda.enter(connection.last_arrival_us, Step::Connection(socket, ConnectionStep::Arrive(packet)));
+    }
+
+    fn after_ms(&mut self, ms: u64, socket: u64, step: ConnectionStep) {
+        self.agenda.enter(self.now_us + ms * 1_000, Step::Connection(socket, step));
+    }
+
+    fn connection_of(&mut self, node: usize) -> Option<&mut Connection> {
+        self.server.connections.get_mut(&self.nodes[node].socket?)
+    }
+
+    pub(crate) fn handle_connection(&mut self, socket: u64, step: ConnectionStep) {
+        let now_ms = self.now().us / 1_000;
+        let Some(connection) = self.server.connections.get_mut(&socket) else { return };
+        let feed = &self.server.feed;
+        match step {
+            ConnectionStep::Subscribe(request) => {
+                connection.requests = request + 1;
+                let (is_last, is_acknowledged) = (connection.requests == feed.requests, feed.is_acknowledged);
+                if is_last && connection.health != Health::HalfOpen {
+                    self.subscribed_us.push(self.now_us);
+                }
+                if is_last && is_acknowledged {
+                    self.transmit(socket, Packet::LastAck);
+                }
+                for (symbol, payload) in self.server.preamble(request) {
+                    self.write(socket, symbol, payload);
+                }
+            }
+            ConnectionStep::LastRequestSent => {
+                let is_single = feed.requests == 1;
+                let confirmation = if is_single { Confirmation::SingleRequest } else { Confirmation::SeveralRequests };
+                connection.client.marks.requests_sent(confirmation, now_ms);
+                self.ping_if_due(socket);
+            }
+            ConnectionStep::Heartbeat => {
+                let Some((payload, every_ms)) = self.server.heartbeat(socket, self.now_us) else { return };
+                self.transmit(socket, Packet::Data(payload));
+                self.after_ms(every_ms, socket, ConnectionStep::Heartbeat);
+            }
+            ConnectionStep::Write(payload) => self.transmit(socket, Packet::Data(payload)),
+            ConnectionStep::Arrive(packet) => self.arrive(socket, packet),
+        }
+    }
+
+    fn arrive(&mut self, subscription: u64, packet: Packet) {
+        let now = self.now();
+        let now_ms = now.us / 1_000;
+        let Some(Connection { node, client, .. }) = self.server.connections.get_mut(&subscription) else { return };
+        let node = *node;
+        client.heard_ms = now_ms;
+        client.marks.data_received(now_ms);
+        client.marks.socket_emptied();
+        let mut frames = Vec::new();
+        match packet {
+            Packet::Pong(number) => client.marks.pong_received(number, now_ms),
+            Packet::LastAck => client.marks.requests_sent(Confirmation::Acknowledged, now_ms),
+            Packet::Data(payload) => frames.push(Frame { kind: FrameKind::Text, payload, received_at_ns: now.wall_ns }),
+        }
+        let marks: Vec<_> = std::iter::from_fn(|| client.marks.next_mark()).collect();
+        if let Some(frame) = frames.first() {
+            self.trace(|| format!("n{node} receives {}", String::from_utf8_lossy(&frame.payload)));
+            self.feed(node, FeedEvent::Frames { subscription, frames });
+        }
+        for mark in marks {
+            self.trace(|| format!("n{node} marks {mark:?}"));
+            self.learn(node, Fact::Marked { stream: STREAM, subscription, mark });
+        }
+        self.ping_if_due(subscription);
+    }
+
+    /// Runs the timers of a node's connection. `is_ping_requested` by its writer.
+    pub(crate) fn check_connection(&mut self, node: usize, is_ping_requested: bool) {
+        let now_ms = self.now().us / 1_000;
+        let Some(socket) = self.nodes[node].socket else { return };
+        let Some(Connection { client, .. }) = self.connection_of(node) else { return };
+        if now_ms >= client.heard_ms + PING_INTERVAL_MS + PONG_TIMEOUT_MS {
+            return self.disconnect(node);
+        }
+        if is_ping_requested {
+            client.marks.request_ping();
+        }
+        self.ping_if_due(socket);
+    }
+
+    fn ping_if_due(&mut self, socket: u64) {
+        let now_ms = self.now().us / 1_000;
+        let Some(Connection { client, .. }) = self.server.connections.get_mut(&socket) else { return };
+        let due_ms = client.marks.ping_due_ms().unwrap_or(u64::MAX).min(client.pinged_ms + PING_INTERVAL_MS);
+        if due_ms > now_ms {
+            return;
+        }
+        client.pinged_ms = now_ms;
+        let number = client.marks.ping_sent(now_ms);
+        self.pings += 1;
+        if self.server.feed.answers_pings {
+            self.transmit(socket, Packet::Pong(number));
+        }
+    }
+}
