@@ -99,8 +99,10 @@ pub(crate) struct LagMonitor {
     kinds: KindTracker,
     recent: RecentLosses,
     shares: Shares,
-    /// Like `shares`, without the kinds that the subscriptions do not share.
-    data_shares: Shares,
+    /// The part of `shares` that is of kinds which the subscriptions do not share.
+    unshared: Shares,
+    /// The frames that each side has had discarded, as messages that the other one lacks.
+    discarded: Shares,
     starving: [StarvationDetector; 2],
     samples: [VecDeque<UnmatchedMessage>; 2],
     agreed: MatchedRun,
@@ -125,7 +127,8 @@ impl LagMonitor {
             kinds: KindTracker::default(),
             recent: RecentLosses::default(),
             shares: Shares::default(),
-            data_shares: Shares::default(),
+            unshared: Shares::default(),
+            discarded: Shares::default(),
             starving: Default::default(),
             samples: Default::default(),
             agreed: MatchedRun::default(),
@@ -296,7 +299,7 @@ impl LagMonitor {
         let counts = self.kinds.compare(seen.shape, seen.lacks, at_ms);
         self.recent.compare(seen.lacks.map(|lacks| lacks && counts), at_ms);
         self.shares.compare(seen.lacks, at_ms);
-        self.data_shares.compare(seen.lacks.map(|lacks| lacks && counts), at_ms);
+        self.unshared.compare(seen.lacks.map(|lacks| lacks && !counts), at_ms);
         for side in Side::BOTH.into_iter().filter(|side| seen.lacks[side.index()]) {
             let samples = &mut self.samples[side.other().index()];
             if samples.len() >= SAMPLES_MAX {
@@ -355,7 +358,8 @@ impl LagMonitor {
         let counted = self.kinds.matched_late(shape, side);
         if counted {
             self.recent.matched_late(side, created_at_ms);
-            self.data_shares.matched_late(side, created_at_ms);
+        } else {
+            self.unshared.matched_late(side, created_at_ms);
         }
         self.shares.matched_late(side, created_at_ms);
     }
@@ -455,12 +459,17 @@ impl LagMonitor {
     }
 
     /// Returns the share of the last minute's messages that the side lacks. Per-connection messages, such as heartbeats,
-    /// cancel out, because each side lacks as many of them.
+    /// do not count as far as the side has as many of its own.
     fn difference(&self, side: Side, now_ms: u64) -> MessageShare {
-        let data = |side: Side| self.data_shares.lacks(side, now_ms).messages;
-        let unshared = |side: Side| self.shares.lacks(side, now_ms).messages.saturating_sub(data(side));
-        let messages = data(side) + unshared(side).saturating_sub(unshared(side.other()));
-        MessageShare { messages, of: self.shares.lacks(side, now_ms).of }
+        let lacked = |shares: &Shares, side: Side| shares.lacks(side, now_ms).messages;
+        let own = lacked(&self.unshared, side.other()) + lacked(&self.discarded, side.other());
+        let all = self.shares.lacks(side, now_ms);
+        MessageShare { messages: all.messages.saturating_sub(lacked(&self.unshared, side).min(own)), of: all.of }
+    }
+
+    /// Notes that a held frame of this side has been discarded.
+    pub(crate) fn discarded(&mut self, side: Side, at_ms: u64) {
+        self.discarded.compare(Side::BOTH.map(|lacking| lacking != side), at_ms);
     }
 
     pub(crate) fn is_behind(&self, side: Side) -> bool {

@@ -254,6 +254,7 @@ impl<P> Merge<P> {
             return true;
         };
         self.discard(side, &held.frame, held.at_ms, reason);
+        self.watch.discarded(side, held.at_ms);
         if let Some(probation) = self.members[side.index()].as_mut().and_then(|member| member.probation.as_mut()) {
             probation.discarded(held.shape, held.at_ms);
         }

@@ -181,7 +181,9 @@ impl<P> Merge<P> {
         // The last frames can still be written in order, and are no second preamble if their kind is new to the stream.
         let last = with.joiner.iter().rev().take_while(|sample| !self.window.has(sample.fingerprint));
         let missing = last.filter(|sample| self.written_kinds.lacks(sample.shape)).map(|sample| sample.fingerprint);
-        let end = CleanCut { ring: with.reference.len(), joiner: with.joiner.len() };
+        // The reference cannot account for the newest control messages yet, so they are held like any later ones.
+        let is_accounted_for = |sample: &FrameSample| !other.has_marks || sample.at_ms + SKEW_MS <= other.alive_ms;
+        let end = CleanCut { ring: with.reference.len(), joiner: with.joiner.partition_point(is_accounted_for) };
         Some(Alignment { trust: Trust::assumed(), missing: missing.collect(), ..with.at(end) })
     }
 

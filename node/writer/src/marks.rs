@@ -48,7 +48,11 @@ impl MarkSource {
     /// Returns when the requested ping may be sent; `None` if none is requested.
     pub fn ping_due_ms(&self) -> Option<u64> {
         let burst_ms = (PINGS_IN_A_ROW_MAX - 1) * PING_EVERY_MS;
-        self.is_ping_requested.then(|| self.paced_until_ms.saturating_sub(burst_ms))
+        // The answer to the last ping may be all that is needed.
+        let awaited =
+            self.unanswered.back().filter(|(_, sent_ms)| self.requested.is_none_or(|(at_ms, _)| at_ms <= *sent_ms));
+        let awaited_until_ms = awaited.map_or(0, |(_, sent_ms)| sent_ms + PING_EVERY_MS);
+        self.is_ping_requested.then(|| self.paced_until_ms.saturating_sub(burst_ms).max(awaited_until_ms))
     }
 
     /// Notes that a ping is being sent, requested or not. Returns the number that its payload must carry.
@@ -70,6 +74,8 @@ impl MarkSource {
         let (_, sent_ms) = self.unanswered[position];
         self.unanswered.drain(..=position);
         self.has_answered = true;
+        // A decision that still waits will ask again.
+        self.is_ping_requested &= self.requested.is_some_and(|(at_ms, _)| at_ms > sent_ms);
         self.answer_received(sent_ms, now_ms);
     }
 
