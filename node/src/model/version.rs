@@ -22,6 +22,8 @@ pub(crate) const TASKS_VERSION: u32 = 2;
 pub(crate) const RESTORE_VERSION: u32 = 2;
 /// The first version with converters that use a schema registry.
 pub(crate) const SCHEMAS_VERSION: u32 = 2;
+/// The first version in which records and the relay carry the ledger of a stream's completeness.
+pub(crate) const LEDGER_VERSION: u32 = 3;
 
 /// The inclusive range of cluster versions that a binary supports. Persisted: never rename a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -33,7 +33,7 @@ use twinfeed_writer::{
 use super::{
     connections::{ConnectionSlot, FeedConnections},
     failure,
-    handle::WriterCommand,
+    handle::{ClusterVersion, WriterCommand},
     members::StreamTable,
     options::{StreamSetup, WriterOptions},
     pace::Pace,
@@ -73,6 +73,7 @@ type WriteResult = (FencedProducer, Result<kafka::Committed, kafka::WriteError>)
 
 pub(super) struct WriterActor {
     options: WriterOptions,
+    pub(super) cluster_version: ClusterVersion,
     writer: Writer,
     members: StreamTable,
     lines: FeedConnections,
@@ -123,6 +124,7 @@ impl WriterActor {
             spilled: WriterSpills::new(options.spills.clone()),
             snapshots: snapshots::SnapshotFetches::default(),
             options,
+            cluster_version: ClusterVersion::default(),
             commands,
             offers,
             cancel,

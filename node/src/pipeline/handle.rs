@@ -1,6 +1,12 @@
 //! Starts a writer and provides its handle.
 
-use std::future::Future;
+use std::{
+    future::Future,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+};
 
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -10,7 +16,11 @@ use super::{
     actor::WriterActor,
     options::{StreamOptions, StreamSetup, WriterOptions},
 };
-use crate::{kafka, model::ids::StreamId, relay_session::SessionOffer};
+use crate::{
+    kafka,
+    model::{ids::StreamId, version::LEDGER_VERSION},
+    relay_session::SessionOffer,
+};
 
 /// Commands and relay sessions waiting for the actor.
 const COMMANDS_MAX: usize = 64;
@@ -30,15 +40,34 @@ pub(super) enum WriterCommand {
     Reach(Box<kafka::Options>),
 }
 
+/// The cluster version as this node knows it, shared by a writer's handle and its actor. It is 0 until it is set.
+#[derive(Clone, Default)]
+pub(super) struct ClusterVersion(Arc<AtomicU32>);
+
+impl ClusterVersion {
+    /// Returns whether records and the relay carry the ledger. Once this is true, it stays true.
+    pub(super) fn has_ledger(&self) -> bool {
+        // Relaxed is enough: the number guards no other data.
+        self.0.load(Ordering::Relaxed) >= LEDGER_VERSION
+    }
+}
+
 /// A cheap handle to a running writer. Calls are ignored once the writer has ended; the worker detects that separately.
 #[derive(Clone)]
 pub struct WriterHandle {
     commands: mpsc::Sender<WriterCommand>,
     offers: mpsc::Sender<SessionOffer>,
     cancel: CancellationToken,
+    cluster_version: ClusterVersion,
 }
 
 impl WriterHandle {
+    /// Tells the writer the cluster version, which takes effect at once and never decreases. Until then, the writer uses
+    /// the formats of the lowest version.
+    pub fn set_cluster_version(&self, version: u32) {
+        self.cluster_version.0.fetch_max(version, Ordering::Relaxed);
+    }
+
     /// Gives the writer another role.
     pub async fn assume(&self, role: Role) {
         self.send(WriterCommand::Assume(role)).await;
@@ -105,6 +134,7 @@ impl WriterHandle {
         role: Role,
     ) -> Option<(Self, impl Future<Output = ()> + Send + use<>)> {
         let ((handle, new), (reply, moved)) = (create(options, role), oneshot::channel());
+        handle.set_cluster_version(self.cluster_version.0.load(Ordering::Relaxed));
         self.send(WriterCommand::SplitOff { stream, new: Box::new(new), reply }).await;
         Some((handle, moved.await.ok()?.run(Vec::new())))
     }
@@ -149,5 +179,6 @@ fn create(options: WriterOptions, role: Role) -> (WriterHandle, WriterActor) {
     let (offers_in, offers) = mpsc::channel(COMMANDS_MAX);
     let cancel = CancellationToken::new();
     let actor = WriterActor::new(options, role, commands, offers, cancel.clone());
-    (WriterHandle { commands: commands_in, offers: offers_in, cancel }, actor)
+    let cluster_version = actor.cluster_version.clone();
+    (WriterHandle { commands: commands_in, offers: offers_in, cancel, cluster_version }, actor)
 }

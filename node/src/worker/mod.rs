@@ -163,6 +163,7 @@ impl Worker {
             }
         }
         for running in self.running.values() {
+            running.set_cluster_version(state.cluster_version());
             running.announce_resubscriptions(&self.history).await;
         }
         self.moves.reconcile(&state, &self.running, (&self.raft, &self.settings)).await;
@@ -216,6 +217,7 @@ impl Worker {
                     let make = start::streams(&self.settings, &state, &spec, &self.history);
                     let make = schemas::connected(&self.schemas, &state, make);
                     let running = RunningWriter::start(options, spec.clone(), make, &self.spawner);
+                    running.set_cluster_version(state.cluster_version());
                     running.resume_all(&self.history).await;
                     running
                 }

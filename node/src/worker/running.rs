@@ -294,6 +294,13 @@ impl RunningWriter {
         }
     }
 
+    /// Tells the writer the cluster version. Idempotent.
+    pub(super) fn set_cluster_version(&self, version: u32) {
+        if let WriterRunState::Writer { handle, .. } = &self.run_state {
+            handle.set_cluster_version(version);
+        }
+    }
+
     /// Switches the writer to new Kafka options if their properties differ.
     pub(super) async fn set_kafka_options(&mut self, next: kafka::Options) {
         let WriterRunState::Writer { handle, kafka, .. } = &mut self.run_state else { return };
