@@ -1,6 +1,7 @@
 // The page of one stream: how it is, how it was, and what it is made of.
 
 import { Chart } from "./charts.js";
+import { Coverage } from "./coverage.js";
 import * as dialogs from "./dialogs.js";
 import { h, show } from "./elements.js";
 import { Events } from "./events.js";
@@ -10,6 +11,7 @@ import { count, marked, millis, percent, rate, redundancy, span, state, time } f
 const at = (id) => document.getElementById(id);
 
 let charts;
+let coverage;
 let events;
 let shown;
 
@@ -31,6 +33,9 @@ export function told({ head, stream, config }) {
   show(at("stream-head"), title(stream, head.caller));
   const hasTasks = stream.tasks.length > 0;
   at("stream-latency").hidden = hasTasks;
+  at("coverage").hidden = hasTasks;
+  coverage ??= new Coverage(at("coverage-timeline"), at("coverage-period"));
+  if (!hasTasks) coverage.follow(stream.name);
   show(at("lines-title"), hasTasks ? "Tasks" : "Subscriptions");
   show(at("lines"), (hasTasks ? tasks : lines)(stream, head.now_ms));
   show(at("facts"), list(hasTasks ? taskFacts(stream) : facts(stream)));

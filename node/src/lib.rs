@@ -5,7 +5,7 @@
 //! |---|---|
 //! | 0 | `model` shared types · `telemetry` metrics and logs · `supervise` task spawning · `clock` · `queue` byte-bounded channel · `faults` for tests |
 //! | 1 | `net` outbound connections and HTTP |
-//! | 2 | `control` state machine · `feed` WebSocket input · `records` message conversion · `events` event log · `relay_session` channels · `access` permissions · `taps` live message listeners · `spill` backlogs on disk |
+//! | 2 | `control` state machine · `feed` WebSocket input · `records` message conversion · `coverage` the ledger in records · `events` event log · `relay_session` channels · `access` permissions · `taps` live message listeners · `spill` backlogs on disk |
 //! | 3 | `raft` replicated log · `kafka` fenced producer · `relay` standby to owner · `health` condition of streams and nodes · `aws` login to Amazon MSK · `probe` works out a feed's keys |
 //! | 4 | `pipeline` one actor per writer · `coordinator` assignments, on the leader · `registry` schemas for converters · `admin` the operator's use cases |
 //! | 5 | `worker` runs this node's roles · `task` file and database tasks · `config` configuration file and environment · `api` gRPC, REST, page and probes |
@@ -19,6 +19,7 @@ pub mod clock;
 pub mod config;
 pub mod control;
 pub mod coordinator;
+mod coverage;
 mod deprecated;
 pub mod events;
 pub mod faults;

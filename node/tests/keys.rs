@@ -79,6 +79,11 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
     ("twinfeed.backfill.list", BACKFILL, "twinfeed.backfill.list"),
     ("twinfeed.backfill.message", BACKFILL, "twinfeed.backfill.message"),
     ("twinfeed.gap.topic.name", CHOSEN, "t-gaps"),
+    (
+        "twinfeed.gap.heartbeat.interval.ms",
+        "../chaos-tests/tests/cluster/coverage.rs::an_idle_stream_says_that_it_is_complete",
+        "twinfeed.gap.heartbeat.interval.ms",
+    ),
     ("twinfeed.topic.field", CHOSEN, "\"/s\""),
     ("twinfeed.topic.values", CHOSEN, "TopicsByValue"),
     (

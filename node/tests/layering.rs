@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The node's modules and their levels, as in node/src/lib.rs. A module imports only from strictly lower levels.
-const LEVELS: [(&str, u8); 35] = [
+const LEVELS: [(&str, u8); 36] = [
     ("model", 0),
     ("telemetry", 0),
     ("supervise", 0),
@@ -21,6 +21,7 @@ const LEVELS: [(&str, u8); 35] = [
     ("control", 2),
     ("feed", 2),
     ("records", 2),
+    ("coverage", 2),
     ("events", 2),
     ("relay_session", 2),
     ("access", 2),

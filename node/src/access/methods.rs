@@ -48,12 +48,13 @@ const fn cluster_change(path: &'static str, role: AccessRole) -> AdminMethod {
     AdminMethod { path, needs: RequiredPermission::RoleForAll(role), changes: true }
 }
 
-const METHODS: [AdminMethod; 41] = [
+const METHODS: [AdminMethod; 42] = [
     read_only("/twinfeed.admin.v1.ConnectorService/GetConnector"),
     read_only("/twinfeed.admin.v1.ConnectorService/ListConnectors"),
     read_only("/twinfeed.admin.v1.ConnectorService/CompareConnector"),
     read_only("/twinfeed.admin.v1.ConnectorService/WatchConnectors"),
     read_only("/twinfeed.admin.v1.ConnectorService/GetConnectorOffsets"),
+    read_only("/twinfeed.admin.v1.CoverageService/GetCoverage"),
     // Returns whole messages. A caller who may view the cluster is not necessarily allowed to read them in Kafka.
     AdminMethod {
         path: "/twinfeed.admin.v1.ConnectorService/TapConnector",

@@ -11,6 +11,7 @@ mod backup_file;
 mod caller;
 mod changes;
 mod connectors;
+mod coverage;
 mod effect;
 mod error;
 mod events;
@@ -96,13 +97,15 @@ pub struct Admin {
     /// The reports of this node's own streams: all that it can see without a leader.
     streams: watch::Receiver<StreamReports>,
     pub(crate) tasks: watch::Receiver<TaskReports>,
-    /// How to reach the offsets of tasks.
+    /// How to reach the offsets of tasks and the records of streams.
     kafka: Option<Arc<kafka::Options>>,
     /// Added to every configuration that is stored through this node.
     defaults: Arc<Config>,
     /// How probes reach a feed, and the permits to run one.
     dial: DialOptions,
     probes: Arc<Semaphore>,
+    /// The permits to search a stream's topics for its coverage.
+    searches: Arc<Semaphore>,
     backup_keys: Seal,
     pub(crate) events: EventLog,
     pub(crate) levels: Levels,
@@ -137,6 +140,7 @@ impl Admin {
             defaults,
             dial,
             probes,
+            searches: Arc::new(Semaphore::new(coverage::SEARCHES_MAX)),
             backup_keys: Seal::default(),
             events,
             levels,

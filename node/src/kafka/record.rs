@@ -12,14 +12,21 @@ use crate::model::ids::{ClusterId, Epoch};
 pub const HEADER_KEY: &str = "tf";
 /// First byte of the header. A later version only appends fields, so that older readers still find theirs.
 const VERSION: u8 = 2;
+/// The version of a header with [`LedgerFields`].
+const LEDGER_HEADER_VERSION: u8 = 3;
+/// The bit of the flags that marks a partition's first record after a gap.
+const AFTER_GAP_FLAG: u8 = 1;
 /// The `stream` of a version 1 header, which has no such field.
 pub(crate) const NO_STREAM: u64 = 0;
 /// Length of a version 2 header in bytes.
 pub const STAMP_BYTES: usize = 82;
-/// librdkafka's bound on a record's framing (rd_kafka_msg_max_wire_size), rounded up to cover the batch header too.
-pub(crate) const FRAMING_BYTES_MAX: usize = 128 + HEADER_KEY.len() + STAMP_BYTES;
+/// Length of a version 3 header in bytes.
+pub(crate) const LEDGER_STAMP_BYTES: usize = 103;
+/// A bound on a record's framing: librdkafka's 36 bytes (rd_kafka_msg_max_wire_size), 61 for the batch header, and 10 for
+/// the lengths of the header. Raising it would refuse messages that earlier releases wrote.
+pub(crate) const FRAMING_BYTES_MAX: usize = 36 + 61 + 10 + HEADER_KEY.len() + LEDGER_STAMP_BYTES;
 
-/// The content of the header.
+/// The content of the header, up to version 2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     pub epoch: u64,
@@ -39,6 +46,43 @@ pub struct Stamp {
     pub accounts_from: u64,
     /// How `fingerprint` was computed: `twinfeed_dedup::MessageIdentity::mode`.
     pub mode: u8,
+}
+
+/// The fields that version 3 appends to a [`Stamp`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LedgerFields {
+    /// See [`BatchCompleteness`](twinfeed_writer::completeness::BatchCompleteness).
+    pub(crate) complete_through_ms: u64,
+    /// The highest sequence among the stream's records in the transaction. Filtered messages do not count.
+    pub(crate) last_sequence: u64,
+    pub(crate) gap_count: u32,
+    /// This is the stream's first record in its partition since a gap was reported.
+    pub(crate) is_after_gap: bool,
+}
+
+impl LedgerFields {
+    /// Returns a version 3 header. Persisted: never reorder, never renumber.
+    pub(crate) fn encode(&self, stamp: &Stamp) -> [u8; LEDGER_STAMP_BYTES] {
+        let mut bytes = [0; LEDGER_STAMP_BYTES];
+        bytes[..STAMP_BYTES].copy_from_slice(&stamp.encode());
+        bytes[0] = LEDGER_HEADER_VERSION;
+        bytes[82..90].copy_from_slice(&self.complete_through_ms.to_be_bytes());
+        bytes[90..98].copy_from_slice(&self.last_sequence.to_be_bytes());
+        bytes[98..102].copy_from_slice(&self.gap_count.to_be_bytes());
+        bytes[102] = if self.is_after_gap { AFTER_GAP_FLAG } else { 0 };
+        bytes
+    }
+
+    /// Decodes the fields of a header, or returns `None` if its version has none.
+    pub(crate) fn decode(header: &[u8]) -> Option<Self> {
+        let mut rest = header.get(STAMP_BYTES..).filter(|_| header[0] >= LEDGER_HEADER_VERSION)?;
+        Some(Self {
+            complete_through_ms: u64::from_be_bytes(take(&mut rest)?),
+            last_sequence: u64::from_be_bytes(take(&mut rest)?),
+            gap_count: u32::from_be_bytes(take(&mut rest)?),
+            is_after_gap: u8::from_be_bytes(take(&mut rest)?) & AFTER_GAP_FLAG != 0,
+        })
+    }
 }
 
 /// Returns the id of a connector's stream, which distinguishes its records from those of other streams in a topic.
@@ -179,6 +223,24 @@ mod tests {
         assert_eq!(Stamp::decode(&STAMP.encode()), Some(STAMP));
     }
 
+    /// Persisted, like the bytes of version 2.
+    #[test]
+    fn golden_bytes_of_version_3() {
+        let fields = LedgerFields {
+            complete_through_ms: 0xb1b2_b3b4_b5b6_b7b8,
+            last_sequence: 0xc1c2_c3c4_c5c6_c7c8,
+            gap_count: 0xd1d2_d3d4,
+            is_after_gap: true,
+        };
+        let header = fields.encode(&STAMP);
+        let appended: String = header[STAMP_BYTES..].iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!((header[0], appended.as_str()), (3, "b1b2b3b4b5b6b7b8c1c2c3c4c5c6c7c8d1d2d3d401"));
+        assert_eq!((Stamp::decode(&header), LedgerFields::decode(&header)), (Some(STAMP), Some(fields)));
+        assert_eq!(LedgerFields::decode(&STAMP.encode()), None);
+        assert_eq!(LedgerFields::decode(&header[..LEDGER_STAMP_BYTES - 1]), None);
+        assert_eq!(FRAMING_BYTES_MAX, 212, "the largest message that a topic accepts is as with version 2");
+    }
+
     /// Persisted: a change makes a cluster mistake its own records for another cluster's.
     #[test]
     fn golden_cluster_tag() {
@@ -229,6 +291,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_bytes_decode_or_not_but_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+            prop_assert!(LedgerFields::decode(&bytes).is_none() || Stamp::decode(&bytes).is_some());
             if let Some(stamp) = Stamp::decode(&bytes) {
                 let end = if bytes[0] == 1 { 61 } else { STAMP_BYTES };
                 prop_assert_eq!(&stamp.encode()[1..end], &bytes[1..end]);

@@ -47,6 +47,11 @@ impl TopicCalendar {
         periods.take(PERIODS_MAX).flat_map(|period| self.at(period * self.period_ms)).collect()
     }
 
+    /// Returns whether [`Self::between`] reaches the end of this time range.
+    pub(crate) fn can_list(&self, ms: &RangeInclusive<u64>) -> bool {
+        (ms.end() / self.period_ms).saturating_sub(ms.start() / self.period_ms) < PERIODS_MAX as u64
+    }
+
     /// Returns the topics of the periods before a time, latest first.
     pub fn before(&self, ms: u64) -> Vec<BTreeSet<String>> {
         let periods = (0..ms / self.period_ms).rev().take(EARLIER_NAMES_MAX / self.inputs.len().max(1));

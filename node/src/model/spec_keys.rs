@@ -108,6 +108,7 @@ pub const BACKFILL_URL: &str = "twinfeed.backfill.url";
 pub const BACKFILL_LIST: &str = "twinfeed.backfill.list";
 pub const BACKFILL_MESSAGE: &str = "twinfeed.backfill.message";
 pub const GAP_TOPIC: &str = "twinfeed.gap.topic.name";
+pub const GAP_HEARTBEAT_MS: &str = "twinfeed.gap.heartbeat.interval.ms";
 pub const TOPIC_FIELD: &str = "twinfeed.topic.field";
 pub const TOPIC_VALUES: &str = "twinfeed.topic.values";
 pub const TIMESTAMP_FIELD: &str = "twinfeed.timestamp.field";
@@ -434,6 +435,14 @@ pub const TWINFEED_KEYS: &[KeyDefinition] = &[
         None,
         "Topic for gap reports. Each event about messages that are, may be, or were missing is written there as a JSON object, in the same \
          transaction as the records around it.",
+    )
+    .low(),
+    key(
+        GAP_HEARTBEAT_MS,
+        KeyType::Long { min: 1_000, max: DAY_MS },
+        None,
+        "After this many milliseconds without a record, a notice in the gap topic says through which time the stream is complete, so that \
+         consumers can tell a quiet feed from a dead one. If unset, no such notices are written.",
     )
     .low(),
     key(

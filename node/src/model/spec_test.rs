@@ -574,6 +574,15 @@ fn messages_may_choose_their_topic_and_their_time() {
     assert_eq!(refused(&[("twinfeed.timestamp.field", "E")]), ["twinfeed.timestamp.field"]);
 }
 
+#[test]
+fn the_heartbeat_of_an_idle_stream_needs_a_gap_topic_and_a_valid_interval() {
+    let key = "twinfeed.gap.heartbeat.interval.ms";
+    let gap_topic = ("twinfeed.gap.topic.name", "t-gaps");
+    parsed(&[gap_topic, (key, "1000")]);
+    assert_eq!(errors(&[gap_topic, (key, "999")])[0].key, key);
+    assert!(errors(&[(key, "1000")])[0].message.contains(gap_topic.0));
+}
+
 /// Messages read under one identity can never be matched with messages read under another.
 #[test]
 fn changing_the_identity_restarts_the_stream() {

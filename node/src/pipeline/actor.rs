@@ -4,6 +4,7 @@
 //! busy relay this node's own subscriptions. Work that the writer has cancelled is dropped with its future, so its
 //! result can no longer arrive.
 
+mod ledger;
 mod snapshots;
 mod splitting;
 mod traffic;
@@ -26,8 +27,8 @@ use tokio::{
 use tokio_stream::StreamMap;
 use tokio_util::sync::CancellationToken;
 use twinfeed_writer::{
-    AssignedRole, CommittedBatch, InitPlan, Input, KafkaNotice, LookupPlan, Now, Output, TickSnapshot, TopicLookups,
-    Writer,
+    AssignedRole, CommittedBatch, Fact, InitPlan, Input, KafkaNotice, LookupPlan, Now, Output, TickSnapshot,
+    TopicLookups, Writer,
 };
 
 use super::{
@@ -42,7 +43,7 @@ use super::{
     relay_end::{RelayEnd, RelayEvent, receive, send_pending},
     scheduler::TrafficScheduler,
     spills::WriterSpills,
-    tails::{self, SharedTailReader},
+    tails::{self, LookupResult, SharedTailReader},
     warm_up::WarmUp,
 };
 use crate::{
@@ -66,7 +67,7 @@ const LOOKUPS_MAX: usize = 2;
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 
 /// A topic lookup in progress. Yields the reader that it used and the result.
-type PendingTopicLookup = BoxFuture<'static, (Option<SharedTailReader>, TopicLookups, Vec<KafkaNotice>)>;
+type PendingTopicLookup = BoxFuture<'static, (Option<SharedTailReader>, LookupResult)>;
 /// The result of a backfill request for a stream's missing messages.
 type BackfillResult = Result<Vec<Frame>, String>;
 type WriteResult = (FencedProducer, Result<kafka::Committed, kafka::WriteError>);
@@ -165,11 +166,12 @@ impl WriterActor {
                 Some(command) = self.commands.recv() => self.handle_command(command),
                 Some(offer) = self.offers.recv() => self.handle_offer(offer),
                 result = poll(&mut self.opening) => self.opened(result),
-                Some((tails, found, notices)) = self.lookups.next() => {
+                Some((tails, found)) = self.lookups.next() => {
                     self.tails = tails.map(|tails| (tails, Instant::now()));
-                    self.members.looked_up(&found);
-                    self.step(Input::Found(found));
-                    self.note(notices);
+                    self.members.looked_up(&found.facts);
+                    self.topics_complete_through(found.complete_through);
+                    self.step(Input::Found(found.facts));
+                    self.note(found.notices);
                     self.start_lookup();
                 }
                 Some((stream, found)) = self.backfilling.next() => self.step(Input::Backfilled { stream, found }),
@@ -211,6 +213,11 @@ impl WriterActor {
 
     fn step(&mut self, input: Input) {
         let outputs = self.writer.step(input, self.now());
+        outputs.into_iter().for_each(|output| self.execute(output));
+    }
+
+    fn learn(&mut self, fact: Fact) {
+        let outputs = self.writer.learn(fact, self.now());
         outputs.into_iter().for_each(|output| self.execute(output));
     }
 
@@ -341,11 +348,12 @@ impl WriterActor {
             Output::WarmUp => self.warm = WarmUp::begin(&self.options),
             Output::Write(batches) => {
                 let batches = self.members.batches(batches);
+                let ledgers = self.ledgers(&batches);
                 if let Some(mut producer) = self.producer.take() {
                     let parts = batches.iter().map(|batch| (batch.target.topic.as_str(), batch.records.len()));
                     let span = Span::batch(&self.options.id, parts);
                     self.writing = Some(Box::pin(async move {
-                        let result = producer.write(batches).await;
+                        let result = producer.write_with_ledgers(batches, ledgers).await;
                         span.end(result.is_err().then_some("kafka"));
                         (producer, result)
                     }));
@@ -405,21 +413,20 @@ impl WriterActor {
         self.lookups.push(Box::pin(async move {
             let asked = tails::create(&kafka, asked).await;
             let targets = || asked.0.iter().map(|asked| asked.target.clone()).collect();
-            let (tails, mut found, notices) =
-                match tails.map_or_else(|| SharedTailReader::connect(&kafka, targets()), Ok) {
-                    Ok(tails) => {
-                        let found = tails.look_up(asked).await;
-                        (Some(tails), found.facts, found.notices)
-                    }
-                    Err(error) => {
-                        let failure = failure::of(&error);
-                        let failed = asked.0.iter().map(|asked| (asked.plan.stream, Err(failure.clone())));
-                        (None, TopicLookups { streams: failed.collect() }, Vec::new())
-                    }
-                };
+            let (tails, mut found) = match tails.map_or_else(|| SharedTailReader::connect(&kafka, targets()), Ok) {
+                Ok(tails) => {
+                    let found = tails.look_up(asked).await;
+                    (Some(tails), found)
+                }
+                Err(error) => {
+                    let failure = failure::of(&error);
+                    let failed = asked.0.iter().map(|asked| (asked.plan.stream, Err(failure.clone())));
+                    (None, LookupResult::unread(TopicLookups { streams: failed.collect() }))
+                }
+            };
             // The writer needs a result for every stream, or it would never look up one that joins again.
-            found.streams.extend(gone.into_iter().map(|id| (id, Err(failure::of(&kafka::Error::Closed)))));
-            (tails, found, notices)
+            found.facts.streams.extend(gone.into_iter().map(|id| (id, Err(failure::of(&kafka::Error::Closed)))));
+            (tails, found)
         }));
     }
 
@@ -437,9 +444,7 @@ impl WriterActor {
         let result = result.map_err(|error| error.into_open_error()).map(|opened| {
             (self.producer, self.tails) = (Some(opened.producer), Some((opened.tails, Instant::now())));
             self.members.looked_up(&opened.facts);
-            for (stream, received_ms) in opened.pauses {
-                self.step(Input::TopicPause { stream, received_ms });
-            }
+            self.topics_complete_through(opened.complete_through);
             notices = opened.notices;
             opened.facts
         });
@@ -459,6 +464,9 @@ impl WriterActor {
         let undone = producer.is_usable();
         self.note(producer.take_notices());
         self.producer = Some(producer);
+        if let Ok(committed) = &result {
+            self.ledgers_committed(committed);
+        }
         let stops = |stream| self.members.stops_at_oversize(stream);
         let result = result.map_err(|error| failure::of_write(&error, undone, stops)).map(|committed| {
             faults::point(Point::OwnerAfterCommit);
@@ -528,6 +536,7 @@ impl WriterActor {
         let kafka_connected = self.warm.check();
         self.step(Input::Look(TickSnapshot { kafka_connected, lines }));
         for id in due {
+            self.announce_if_idle(id);
             self.members.publish_one(id, &self.writer);
             self.members.announce_commits(id, &mut self.writer);
         }

@@ -13,6 +13,7 @@ use twinfeed_writer::{AssignedRole, LookupPlan, Remedy, TopicLookups, Writer, re
 use super::{
     connections::ConnectionSlot,
     cursors::{self, StreamTopics},
+    ledger::TopicLedger,
     options::StreamSetup,
     pace::Pace,
     tails::LookupRequest,
@@ -48,6 +49,7 @@ struct StreamEntry {
     /// The target before the last topic change.
     former_target: Option<Arc<Target>>,
     accounts: SequenceCoverage,
+    ledger: TopicLedger,
     marks: Option<Arc<RecordMarks>>,
     /// Shared with the stream's sessions, which outlive a change of its options.
     shared: SessionChannels,
@@ -88,16 +90,18 @@ impl StreamTable {
         let (id, target) = (options.settings.stream, Arc::new(options.target.clone()));
         let rules = &options.feed.spec.rules;
         let topics = StreamTopics { stream: id, target: Arc::clone(&target), calendar: options.calendar.clone() };
-        let (accounts, former_target, mut shared) = match self.streams.remove(&id) {
-            Some(before) if before.target.topic != target.topic => {
+        let (accounts, ledger, former_target, mut shared) = match self.streams.remove(&id) {
+            Some(mut before) if before.target.topic != target.topic => {
                 self.retargeted.insert(id);
-                (before.accounts, Some(before.target), before.shared)
+                before.ledger.topic_changed();
+                (before.accounts, before.ledger, Some(before.target), before.shared)
             }
-            Some(before) => (before.accounts, before.former_target, before.shared),
+            Some(before) => (before.accounts, before.ledger, before.former_target, before.shared),
             None => {
                 let commits = rules.messages.is_distributed.then(|| broadcast::Sender::new(UNANSWERED_COMMITS_MAX));
                 (
                     SequenceCoverage::default(),
+                    TopicLedger::new(Instant::now()),
                     None,
                     SessionChannels {
                         topics: watch::Sender::new(topics.clone()),
@@ -114,8 +118,17 @@ impl StreamTable {
             .as_ref()
             .map(|_| shared.report.unwrap_or_else(|| watch::Sender::new(options.report.borrow().clone())));
         let marks = RecordMarks::of(rules).map(Arc::new);
-        let member =
-            StreamEntry { target, former_target, accounts, marks, shared, options, leaves_by: None, is_touched: true };
+        let member = StreamEntry {
+            target,
+            former_target,
+            accounts,
+            ledger,
+            marks,
+            shared,
+            options,
+            leaves_by: None,
+            is_touched: true,
+        };
         self.streams.insert(id, Box::new(member));
     }
 
@@ -171,6 +184,10 @@ impl StreamTable {
 
     pub(super) fn setup(&self, id: StreamId) -> Option<&StreamSetup> {
         self.streams.get(&id).map(|member| &member.options)
+    }
+
+    pub(super) fn ledger(&mut self, id: StreamId) -> Option<&mut TopicLedger> {
+        self.streams.get_mut(&id).map(|member| &mut member.ledger)
     }
 
     /// Returns the connector's name, and what one of the stream's connections is opened with.
@@ -328,10 +345,13 @@ impl StreamTable {
 
     pub(super) fn publish_one(&self, id: StreamId, writer: &Writer) {
         let (Some(member), Some(report)) = (self.streams.get(&id), writer.report(id)) else { return };
+        let complete_through_ms = writer.complete_through_ms(id).unwrap_or(0);
         member.options.report.send_if_modified(|out| {
-            let changed = **out != *report;
+            let changed = **out != *report || out.tally.complete_through_ms() != complete_through_ms;
             if changed {
-                *out = Arc::new(report.clone());
+                let mut report = report.clone();
+                report.tally.set_complete_through_ms(complete_through_ms);
+                *out = Arc::new(report);
                 member.shared.report.iter().for_each(|shared| drop(shared.send_replace(Arc::clone(out))));
             }
             changed

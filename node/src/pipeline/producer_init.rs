@@ -28,7 +28,7 @@ use twinfeed_writer::{InitPlan, KafkaNotice, ProducerInitError, TopicLookups as 
 use super::{
     failure,
     options::WriterOptions,
-    tails::{self, LookupRequest, LookupResult, ReceivePauses, SharedTailReader},
+    tails::{self, CompleteThrough, LookupRequest, LookupResult, SharedTailReader},
 };
 use crate::{
     faults::{self, Bug, Point},
@@ -55,7 +55,7 @@ pub(super) struct ReadyProducer {
     pub(super) producer: kafka::FencedProducer,
     pub(super) tails: SharedTailReader,
     pub(super) facts: Facts,
-    pub(super) pauses: ReceivePauses,
+    pub(super) complete_through: CompleteThrough,
     pub(super) notices: Vec<KafkaNotice>,
 }
 
@@ -194,7 +194,7 @@ async fn sequence(
     faults::pass(Point::OpeningAfterCheck).await;
     let confirmed = Instant::now();
     let step = span.step("tails");
-    let LookupResult { facts, is_outrun, pauses, notices } = tails.look_up(streams).await;
+    let LookupResult { facts, is_outrun, complete_through, notices } = tails.look_up(streams).await;
     step.end(facts.streams.iter().any(|(_, found)| found.is_err()).then_some("kafka"));
     if is_outrun {
         require_owner(confirm().await, plan.epoch)?;
@@ -204,7 +204,7 @@ async fn sequence(
         writer = %options.id, epoch = %plan.epoch, streams = facts.streams.len(), fence = ?fenced - began,
         confirm = ?confirmed - fenced, tails = ?confirmed.elapsed(), "writer.opened"
     );
-    Ok(ReadyProducer { producer, tails, facts, pauses, notices })
+    Ok(ReadyProducer { producer, tails, facts, complete_through, notices })
 }
 
 /// Fails unless the assignment was confirmed. On an error the caller drops its producer.

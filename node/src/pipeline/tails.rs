@@ -1,14 +1,14 @@
 //! Reads the topic tails of a writer's streams. All are requested together, but each gets its own result, so that a
 //! deleted topic does not block the other streams.
 
-use std::{collections::BTreeSet, ops::Range, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
 use twinfeed_writer::{
     KafkaNotice, LookupPlan, Offsets, Remedy, StreamId, StreamTopicState, TailFrom, TopicLookups, WriterFailure,
 };
 
-use super::{dated_topics::DatedTopics, failure, receive_pause::last_pause, topic_change};
+use super::{dated_topics::DatedTopics, failure, topic_change};
 use crate::{
     clock::wall_ms,
     faults::{self, Bug},
@@ -63,8 +63,8 @@ impl LookupRequest {
     }
 }
 
-/// The streams whose records end shortly after a pause in their receive times, with that pause in Unix milliseconds.
-pub(super) type ReceivePauses = Vec<(StreamId, Range<u64>)>;
+/// The streams whose records say how far they are complete, with the highest such time in Unix milliseconds.
+pub(super) type CompleteThrough = Vec<(StreamId, u64)>;
 
 /// The result of a topic lookup.
 pub(super) struct LookupResult {
@@ -72,8 +72,15 @@ pub(super) struct LookupResult {
     /// A topic holds records of an epoch that this node has not begun: another node has taken the stream over since, or
     /// the cluster has lost track of that epoch.
     pub(super) is_outrun: bool,
-    pub(super) pauses: ReceivePauses,
+    pub(super) complete_through: CompleteThrough,
     pub(super) notices: Vec<KafkaNotice>,
+}
+
+impl LookupResult {
+    /// Returns the result of a lookup that has read nothing.
+    pub(super) fn unread(facts: TopicLookups) -> Self {
+        Self { facts, is_outrun: false, complete_through: Vec::new(), notices: Vec::new() }
+    }
 }
 
 /// A connected reader of the writer's topics. Cheap to clone.
@@ -109,7 +116,11 @@ impl SharedTailReader {
         self.read(&streams, &mut found).await;
         self.bound_gaps(&streams, &mut found).await;
         let mut notices = Vec::new();
+        let mut complete_through = CompleteThrough::new();
         for (asked, read) in streams.iter().zip(&found).filter_map(|(asked, read)| Some((asked, read.as_ref().ok()?))) {
+            if read.complete_through_ms > 0 {
+                complete_through.push((asked.plan.stream, read.complete_through_ms));
+            }
             asked.accounts.are_committed(read.tail.records.iter().map(|it| (it.partition, it.epoch, it.sequence)));
             notices.extend(self.losses(asked, &read.offsets).await);
             let unused = asked.partitions.filter(|count| *count > 1 && asked.has_default_partition);
@@ -117,9 +128,7 @@ impl SharedTailReader {
                 unused.map(|partitions| KafkaNotice::UnusedPartitions { stream: asked.plan.stream, partitions }),
             );
         }
-        let pauses = streams.iter().zip(&found);
-        let pauses = pauses.filter_map(|(asked, found)| Some((asked.plan.stream, found.as_ref().ok()?.pause.clone()?)));
-        let (pauses, mut is_outrun) = (pauses.collect(), false);
+        let mut is_outrun = false;
         let results = streams.iter().zip(found).map(|(asked, found)| {
             let topic = &asked.target.topic;
             let found = match found {
@@ -133,7 +142,7 @@ impl SharedTailReader {
             (asked.plan.stream, found)
         });
         let facts = TopicLookups { streams: results.collect() };
-        LookupResult { facts, is_outrun, pauses, notices }
+        LookupResult { facts, is_outrun, complete_through, notices }
     }
 
     /// Returns a notice for each partition that ends before the offset to which the stream had committed.
@@ -172,10 +181,10 @@ impl SharedTailReader {
         }
         for (position, tail) in tails {
             match tail {
-                Ok(kafka::TimedTail { tail, received_ms, .. }) => {
+                Ok(kafka::TimedTail { tail, complete_through_ms, .. }) => {
                     if let Ok(read) = &mut found[position] {
                         read.set_tail(tail);
-                        read.pause = last_pause(received_ms);
+                        read.complete_through_ms = complete_through_ms;
                     }
                 }
                 Err(error) => found[position] = Err(error),
@@ -199,16 +208,19 @@ impl SharedTailReader {
             last.extend(self.0.read_last_at_end(targets(&new)).await);
         }
         if !resumed.is_empty() {
-            last.extend(self.0.read_last(targets(&resumed), 1).await);
+            last.extend(self.0.read_last_timed(targets(&resumed), 1).await);
         }
         for (position, last) in new.into_iter().chain(resumed).zip(last) {
             match last {
-                Ok(last) => found[position].iter_mut().for_each(|read| {
-                    (read.received_at_ns, read.epoch_max) = (last.received_at_ns_max, Epoch(last.epoch_max));
-                    if streams[position].plan.tail_from == TailFrom::End {
-                        read.tail.records.clone_from(&last.records);
-                    }
-                }),
+                Ok(kafka::TimedTail { tail: last, complete_through_ms, .. }) => {
+                    found[position].iter_mut().for_each(|read| {
+                        read.complete_through_ms = complete_through_ms;
+                        (read.received_at_ns, read.epoch_max) = (last.received_at_ns_max, Epoch(last.epoch_max));
+                        if streams[position].plan.tail_from == TailFrom::End {
+                            read.tail.records.clone_from(&last.records);
+                        }
+                    })
+                }
                 Err(error) => found[position] = Err(error),
             }
         }
@@ -285,8 +297,8 @@ struct TailProgress {
     tail: kafka::Tail,
     /// Receive time of the stream's newest record, if one was read.
     received_at_ns: u64,
-    /// See [`last_pause`].
-    pause: Option<Range<u64>>,
+    /// The highest "complete through" time among the records that were read, or 0.
+    complete_through_ms: u64,
     epoch_max: Epoch,
 }
 
@@ -301,7 +313,7 @@ impl TailProgress {
             unknown,
             tail: kafka::Tail::default(),
             received_at_ns: 0,
-            pause: None,
+            complete_through_ms: 0,
             epoch_max: Epoch(0),
         }
     }
@@ -419,7 +431,8 @@ mod tests {
     #[test]
     fn a_topic_ahead_of_the_cluster_fails_with_the_epoch_floor_that_fixes_it() {
         let (offsets, tail, received_at_ns, epoch_max) = (Offsets::new(), kafka::Tail::default(), 0, Epoch(0));
-        let mut read = TailProgress { offsets, unknown: TailRange::Last, tail, received_at_ns, pause: None, epoch_max };
+        let mut read =
+            TailProgress { offsets, unknown: TailRange::Last, tail, received_at_ns, complete_through_ms: 0, epoch_max };
         read.set_tail(kafka::Tail { epoch_max: 900, ..kafka::Tail::default() });
         let outruns = |epoch| {
             let (stream, tail_from, redundant) = (twinfeed_writer::StreamId(1), TailFrom::End, false);

@@ -222,6 +222,12 @@ const FAMILIES: &[Family] = &[
         },
     ),
     family(
+        "complete_through_timestamp_seconds",
+        "Unix time before which every message is in Kafka or in a reported gap; absent while it is unknown",
+        MetricType::Gauge,
+        |report| owner(report, || after_zero(one(Value::Gauge(report.tally.complete_through_ms() as f64 / 1e3)))),
+    ),
+    family(
         "end_to_end_latency_seconds",
         "Time from reading the first copy of a message to its commit",
         MetricType::Histogram,

@@ -32,7 +32,9 @@ fn report(connector: &str, role: Role) -> WriterReport {
     let connected_since_ms = 1_700_000_000_000;
     let subscription = SubscriptionReport { connected: true, connected_since_ms, ..SubscriptionReport::default() };
     let discarded = Discarded { preamble: u64::from(role == Role::Owner), ..Discarded::default() };
-    WriterReport { role, epoch: Epoch(9), subscription, discarded, tally: tally.into(), ..WriterReport::default() }
+    let mut tally = twinfeed_writer::report::LocalCounters::from(tally);
+    tally.set_complete_through_ms(1_700_000_000_250);
+    WriterReport { role, epoch: Epoch(9), subscription, discarded, tally, ..WriterReport::default() }
 }
 
 /// Metrics over facts that a test can change.

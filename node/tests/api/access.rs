@@ -203,9 +203,10 @@ async fn every_method_lets_in_whom_it_should_and_nobody_else() {
         expect("a revoked token", Some(&revoked), unknown("TOKEN_REVOKED")).await;
         expect("an expired token", Some(&lived), unknown("TOKEN_EXPIRED")).await;
         expect("root", Some(ROOT), None).await;
-        let is_about_btc = (path.contains("ConnectorService/") || path.ends_with("ProbeFeed"))
-            && !path.ends_with("ListConnectors")
-            && !path.ends_with("WatchConnectors");
+        let is_about_btc =
+            (path.contains("ConnectorService/") || path.ends_with("ProbeFeed") || path.ends_with("GetCoverage"))
+                && !path.ends_with("ListConnectors")
+                && !path.ends_with("WatchConnectors");
         for ((role, connectors), secret) in &known {
             let wanted = match needed {
                 Some((needed, _)) if *role < needed as i32 => Some((Code::PermissionDenied, "ROLE_NEEDED")),

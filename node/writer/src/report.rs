@@ -156,26 +156,42 @@ impl From<&FrameCounts> for Discarded {
 
 /// A [`StreamCounters`] that is allocated on first use: it is most of a report's size, and every node holds all others' reports.
 #[derive(Debug, Clone, Default)]
-pub struct LocalCounters(Option<Box<StreamCounters>>);
+pub struct LocalCounters {
+    counters: Option<Box<StreamCounters>>,
+    complete_through_ms: u64,
+}
+
+impl LocalCounters {
+    /// Returns the time through which an owner's stream is complete or its gaps are reported, in Unix milliseconds; 0 if
+    /// it is unknown. It is added when a report is published, and is not compared.
+    pub fn complete_through_ms(&self) -> u64 {
+        self.complete_through_ms
+    }
+
+    /// Sets [`Self::complete_through_ms`].
+    pub fn set_complete_through_ms(&mut self, at_ms: u64) {
+        self.complete_through_ms = at_ms;
+    }
+}
 
 impl Deref for LocalCounters {
     type Target = StreamCounters;
 
     fn deref(&self) -> &StreamCounters {
         static NOTHING: LazyLock<StreamCounters> = LazyLock::new(StreamCounters::default);
-        self.0.as_deref().unwrap_or(&NOTHING)
+        self.counters.as_deref().unwrap_or(&NOTHING)
     }
 }
 
 impl DerefMut for LocalCounters {
     fn deref_mut(&mut self) -> &mut StreamCounters {
-        self.0.get_or_insert_default()
+        self.counters.get_or_insert_default()
     }
 }
 
 impl From<StreamCounters> for LocalCounters {
     fn from(tally: StreamCounters) -> Self {
-        Self(Some(Box::new(tally)))
+        Self { counters: Some(Box::new(tally)), complete_through_ms: 0 }
     }
 }
 

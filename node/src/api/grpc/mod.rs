@@ -5,6 +5,7 @@ mod cluster;
 mod comparison;
 mod connectors;
 mod convert;
+mod coverage;
 mod deadline;
 mod feeds;
 mod layer;
@@ -26,6 +27,7 @@ use twinfeed_proto::{
         access_service_server::{AccessServiceServer, SERVICE_NAME as ACCESS_SERVICE},
         cluster_service_server::{ClusterServiceServer, SERVICE_NAME as CLUSTER_SERVICE},
         connector_service_server::{ConnectorServiceServer, SERVICE_NAME as CONNECTOR_SERVICE},
+        coverage_service_server::{CoverageServiceServer, SERVICE_NAME as COVERAGE_SERVICE},
         feed_service_server::{FeedServiceServer, SERVICE_NAME as FEED_SERVICE},
         maintenance_service_server::{MaintenanceServiceServer, SERVICE_NAME as MAINTENANCE_SERVICE},
     },
@@ -70,6 +72,7 @@ impl Admin {
         let routes = Routes::new(connectors)
             .add_service(cluster)
             .add_service(access)
+            .add_service(CoverageServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
             .add_service(FeedServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
             .add_service(MaintenanceServiceServer::new(self.clone()).max_decoding_message_size(BACKUP_BYTES_MAX))
             .add_service(health_service)
@@ -106,6 +109,7 @@ impl Admin {
             health.set_service_status(CONNECTOR_SERVICE, serving).await;
             health.set_service_status(CLUSTER_SERVICE, serving).await;
             health.set_service_status(ACCESS_SERVICE, serving).await;
+            health.set_service_status(COVERAGE_SERVICE, serving).await;
             health.set_service_status(FEED_SERVICE, serving).await;
             health.set_service_status(MAINTENANCE_SERVICE, serving).await;
             if raft.changed().await.is_err() {

@@ -17,6 +17,7 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("elements.js", SCRIPT, include_bytes!("../../../page/elements.js")),
     ("overview.js", SCRIPT, include_bytes!("../../../page/overview.js")),
     ("stream.js", SCRIPT, include_bytes!("../../../page/stream.js")),
+    ("coverage.js", SCRIPT, include_bytes!("../../../page/coverage.js")),
     ("events.js", SCRIPT, include_bytes!("../../../page/events.js")),
     ("charts.js", SCRIPT, include_bytes!("../../../page/charts.js")),
     ("plot.js", SCRIPT, include_bytes!("../../../page/plot.js")),

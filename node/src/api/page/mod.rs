@@ -2,10 +2,13 @@
 //! actions go to the admin service, behind the same guard. The page creates, pauses and resumes connectors through the Kafka
 //! Connect REST API on the same listener. docs/status-page.md is the user guide.
 
+mod coverage;
 mod files;
 mod responses;
 mod streams;
 mod takeovers;
+
+use std::time::Duration;
 
 use axum::{
     Json,
@@ -21,6 +24,7 @@ use tokio::time::Instant;
 use twinfeed_wire::ConnectionPeer;
 
 use self::{
+    coverage::TimelinePeriod,
     responses::{Event, PageHeader, Stream},
     streams::StreamsQuery,
 };
@@ -69,6 +73,7 @@ pub(super) struct StatusPage {
 enum PageResource {
     Status,
     Stream(String),
+    Coverage(String),
     Events,
     Failover(String),
     Drain(String),
@@ -83,6 +88,7 @@ impl PageResource {
             ["status"] => Self::Status,
             ["events"] => Self::Events,
             ["streams", name] => Self::Stream((*name).to_owned()),
+            ["streams", name, "coverage"] => Self::Coverage((*name).to_owned()),
             ["streams", name, "failover"] => Self::Failover((*name).to_owned()),
             ["nodes", name, "drain"] => Self::Drain((*name).to_owned()),
             ["nodes", name, "undrain"] => Self::Undrain((*name).to_owned()),
@@ -96,6 +102,7 @@ impl PageResource {
             Self::Status => "/twinfeed.admin.v1.ClusterService/GetStatus",
             Self::Events => "/twinfeed.admin.v1.ClusterService/StreamEvents",
             Self::Stream(_) => "/twinfeed.admin.v1.ConnectorService/GetConnector",
+            Self::Coverage(_) => "/twinfeed.admin.v1.CoverageService/GetCoverage",
             Self::Failover(_) => "/twinfeed.admin.v1.ConnectorService/FailoverConnector",
             Self::Drain(_) => "/twinfeed.admin.v1.ClusterService/DrainNode",
             Self::Undrain(_) => "/twinfeed.admin.v1.ClusterService/UndrainNode",
@@ -104,7 +111,7 @@ impl PageResource {
 
     fn method(&self) -> Method {
         match self {
-            Self::Status | Self::Events | Self::Stream(_) => Method::GET,
+            Self::Status | Self::Events | Self::Stream(_) | Self::Coverage(_) => Method::GET,
             Self::Failover(_) | Self::Drain(_) | Self::Undrain(_) => Method::POST,
         }
     }
@@ -171,6 +178,11 @@ impl StatusPage {
                     (Stream::of(&Condition::of(&snapshot, connector)), redacted_config(&connector.config));
                 ok(&json!({"head": self.head(&snapshot, caller), "stream": stream, "config": config}))
             }
+            PageResource::Coverage(name) => {
+                let CoverageQuery { seconds } = query(request)?;
+                let periods = self.admin.coverage(caller, &name, seconds.map(Duration::from_secs), deadline).await?;
+                ok(&json!({"periods": periods.iter().map(TimelinePeriod::of).collect::<Vec<_>>()}))
+            }
             PageResource::Events => {
                 let EventsQuery { connector } = query(request)?;
                 let wanted = EventQuery { last: EVENTS_READ, follow: false, connector, audit: false };
@@ -203,6 +215,12 @@ impl StatusPage {
 #[serde(default)]
 struct EventsQuery {
     connector: String,
+}
+
+/// The length of the requested timeline, which ends now.
+#[derive(Debug, serde::Deserialize)]
+struct CoverageQuery {
+    seconds: Option<u64>,
 }
 
 /// Serves a file without authentication: files hold no cluster data, and the login form must load without a token.

@@ -6,13 +6,13 @@ use crate::{
     kafka::{
         error::Error,
         partition::KafkaPartition,
-        record::{HEADER_KEY, OutRecord, STAMP_BYTES},
+        record::{HEADER_KEY, LEDGER_STAMP_BYTES, OutRecord},
     },
     records::{Conversion, Refusal, Target},
 };
 
 /// The size of a record in a request, besides its content: at most 32 bytes of fields, and Twinfeed's header.
-const FRAMING_BYTES: usize = 32 + HEADER_KEY.len() + STAMP_BYTES;
+const FRAMING_BYTES: usize = 32 + HEADER_KEY.len() + LEDGER_STAMP_BYTES;
 
 /// The records of one stream in a write, and their destination.
 #[derive(Debug, Clone)]

@@ -41,7 +41,7 @@ use crate::{
         metadata::{TopicCreation, Tuning},
         options::Options,
         partition::{KafkaPartition, partitions_of, widen},
-        record::cluster_tag,
+        record::{LedgerFields, cluster_tag},
         staleness::StalenessDetector,
         topic::ensure,
     },
@@ -249,9 +249,14 @@ impl ProducerClient {
     ///
     /// Partitions without an earlier commit are checked first. If records are open before its own, it aborts, which
     /// closes them, and writes again. Anything still open after the last attempt belongs to another producer.
-    pub(super) fn write(&mut self, batches: &[Batch], commit_within: Duration) -> Result<Written, WriteError> {
+    pub(super) fn write(
+        &mut self,
+        batches: &[Batch],
+        ledger_fields: &[Option<LedgerFields>],
+        commit_within: Duration,
+    ) -> Result<Written, WriteError> {
         for _ in 0..CLEARS_MAX {
-            let delivered = self.deliver(batches)?;
+            let delivered = self.deliver(batches, ledger_fields)?;
             let open = self.is_something_open_before(&delivered);
             if !open.map_err(|error| self.open_check_failed(batches, error))? {
                 return self.commit(delivered, commit_within);
@@ -259,7 +264,7 @@ impl ProducerClient {
             tracing::warn!(spans = ?delivered.touched, "producer.cleared");
             self.transaction().abort(commit_within)?;
         }
-        let delivered = self.deliver(batches)?;
+        let delivered = self.deliver(batches, ledger_fields)?;
         self.commit(delivered, commit_within)
     }
 
@@ -313,14 +318,14 @@ impl ProducerClient {
     }
 
     /// Begins a transaction and waits until its records are delivered.
-    fn deliver(&mut self, batches: &[Batch]) -> Result<Delivered, WriteError> {
+    fn deliver(&mut self, batches: &[Batch], ledger_fields: &[Option<LedgerFields>]) -> Result<Delivered, WriteError> {
         faults::point(Point::OwnerBeforeBegin);
         let began = Instant::now();
         self.producer.begin_transaction().map_err(|e| error::before_commit(&e))?;
         let deadline = began + Duration::from_millis(REPORTS_MS_MAX);
         self.producer.context().expect(batches.iter().map(|batch| batch.records.len()));
         let sent = Instant::now();
-        if let Err((error, position)) = self.transaction().send(batches, LEADER_CHECK_MIN) {
+        if let Err((error, position)) = self.transaction().send(batches, ledger_fields, LEADER_CHECK_MIN) {
             return Err(self.diagnosis().enqueue_failed(batches, position, &error));
         }
         let reports = self.reports(batches, deadline)?;

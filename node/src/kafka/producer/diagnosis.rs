@@ -222,7 +222,7 @@ impl Diagnosis<'_> {
         self.transaction.abort(Duration::from_millis(QUERY_MS_MAX)).ok()?;
         self.transaction.producer.begin_transaction().ok()?;
         self.transaction.producer.context().expect([1]);
-        self.transaction.producer.send(self.transaction.record(0, &batch.target, record)).ok()?;
+        self.transaction.producer.send(self.transaction.record(0, &batch.target, record, None)).ok()?;
         self.transaction.flush();
         let reports =
             self.transaction.producer.context().wait_until(Instant::now() + Duration::from_millis(QUERY_MS_MAX));

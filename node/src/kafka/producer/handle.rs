@@ -23,6 +23,7 @@ use super::{
     batch::Batch,
     client::{ProducerClient, Written},
     leadership::transaction_log,
+    ledger::Ledgers,
     preparation::{PreparedWrite, prepare},
 };
 use crate::{
@@ -60,7 +61,7 @@ const LOOKUP_POLL_INTERVAL: Duration = Duration::from_millis(5);
 enum Command {
     SetTargets(Vec<Target>),
     Open(Vec<Target>, oneshot::Sender<Result<(), Error>>),
-    Write(Vec<Batch>, oneshot::Sender<Outcome>),
+    Write(Vec<Batch>, Ledgers, oneshot::Sender<Outcome>),
 }
 
 /// The result of a write, and what else it has shown.
@@ -177,7 +178,16 @@ impl FencedProducer {
     /// Writes all batches in one transaction, and returns once it is committed and closed, so that nothing can undo it.
     /// At most 500,000 records, and one write at a time. An error names the streams at fault. It also ends the
     /// producer, unless the cause is a record that failed to convert or is known to be refused (docs/adr/0012).
-    pub async fn write(&mut self, mut batches: Vec<Batch>) -> Result<Committed, WriteError> {
+    pub async fn write(&mut self, batches: Vec<Batch>) -> Result<Committed, WriteError> {
+        self.write_with_ledgers(batches, Ledgers::new()).await
+    }
+
+    /// Like `write`. The records of the streams that have a ledger carry it in their headers.
+    pub(crate) async fn write_with_ledgers(
+        &mut self,
+        mut batches: Vec<Batch>,
+        ledgers: Ledgers,
+    ) -> Result<Committed, WriteError> {
         if !self.usable {
             return Err(Error::Closed.into());
         }
@@ -192,7 +202,7 @@ impl FencedProducer {
         }
         self.usable = false;
         let (reply, outcome) = oneshot::channel();
-        self.commands.send(Command::Write(batches, reply)).map_err(|_| Error::Closed)?;
+        self.commands.send(Command::Write(batches, ledgers, reply)).map_err(|_| Error::Closed)?;
         let outcome = outcome.await.unwrap_or_else(|_| {
             let why = "the producer's thread ended during the write".to_owned();
             Outcome::failed(Error::OutcomeUnknown { why })
@@ -414,7 +424,7 @@ fn stay_warm(
                 factory.targets = targets;
             }
             // No handle can write before it is open.
-            Ok(Command::Write(_, reply)) => drop(reply.send(Outcome::failed(Error::Closed))),
+            Ok(Command::Write(_, _, reply)) => drop(reply.send(Outcome::failed(Error::Closed))),
             Err(RecvTimeoutError::Disconnected) => return None,
             Err(RecvTimeoutError::Timeout) => {
                 let Some(look) = looking.take() else {
@@ -519,8 +529,9 @@ fn serve(options: &Options, mut client: ProducerClient, inbox: &Receiver<Command
     let commit_within = Duration::from_millis(options.commit_ms_max);
     while let Ok(command) = inbox.recv() {
         // Opening consumes `WarmProducer`, so no other command can arrive.
-        let Command::Write(batches, reply) = command else { continue };
-        let mut ready = match prepare(batches, options, &mut |topic, recipe| client.partitions(topic, recipe)) {
+        let Command::Write(batches, ledgers, reply) = command else { continue };
+        let mut ready = match prepare(batches, &ledgers, options, &mut |topic, recipe| client.partitions(topic, recipe))
+        {
             Ok(ready) if !ready.batches.is_empty() => ready,
             // No transaction has begun, so the producer is still usable.
             nothing => {
@@ -530,7 +541,7 @@ fn serve(options: &Options, mut client: ProducerClient, inbox: &Receiver<Command
             }
         };
         let began = Instant::now();
-        let written = client.write(&ready.batches, commit_within);
+        let written = client.write(&ready.batches, &ready.ledger_fields, commit_within);
         let mut notices = Vec::from_iter(client.take_throttled(began.elapsed()).then_some(KafkaNotice::Throttled));
         let result = written.map(|written| {
             notices.extend(losses(&ready.batches, &written));

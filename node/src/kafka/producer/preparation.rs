@@ -9,14 +9,17 @@ use std::{
 
 use twinfeed_writer::{KafkaNotice, SkippedMessages, StreamId};
 
-use super::batch::{Batch, has_key, refused_record};
+use super::{
+    batch::{Batch, has_key, refused_record},
+    ledger::{Ledgers, StreamLedger},
+};
 use crate::{
     clock::wall_ms,
     kafka::{
         error::{Error, WriteError, rejected},
         metadata::TopicLimits,
         options::Options,
-        record::OutRecord,
+        record::{LedgerFields, OutRecord},
         topic::NO_KEY,
     },
     records::{PartitionCounts, Refusal},
@@ -29,6 +32,8 @@ const LIMITS_AGE_MAX: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct PreparedWrite {
     pub(super) batches: Vec<Batch>,
+    /// For each batch, the fields of its first record, if its stream has a ledger.
+    pub(super) ledger_fields: Vec<Option<LedgerFields>>,
     pub(super) unwritten: Vec<(u64, SkippedMessages)>,
     /// To be reported once it is committed.
     pub(super) notices: Vec<KafkaNotice>,
@@ -37,12 +42,13 @@ pub(super) struct PreparedWrite {
 /// Prepares all batches. If any stream fails, returns those streams and nothing is written.
 pub(super) fn prepare(
     batches: Vec<Batch>,
+    ledgers: &Ledgers,
     options: &Options,
     partitions: &mut PartitionCounts<'_, Error>,
 ) -> Result<PreparedWrite, WriteError> {
     let (mut write, mut at_fault) = (PreparedWrite::default(), Vec::new());
     for batch in batches {
-        if let Err(errors) = write.add(&batch, options, partitions) {
+        if let Err(errors) = write.add(&batch, ledgers.get(&batch.target.stream), options, partitions) {
             at_fault.extend(errors.into_iter().map(|error| (batch.target.stream, error)));
         }
     }
@@ -54,6 +60,7 @@ impl PreparedWrite {
     fn add(
         &mut self,
         batch: &Batch,
+        ledger: Option<&StreamLedger>,
         options: &Options,
         partitions: &mut PartitionCounts<'_, Error>,
     ) -> Result<(), Vec<Error>> {
@@ -80,7 +87,12 @@ impl PreparedWrite {
         if batch.records.iter().all(|record| record.timestamp_ms == received_ms(record)) {
             self.notices.extend(made.iter_mut().filter_map(|made| replace_old_timestamps(made, options)));
         }
+        if let Some(ledger) = ledger {
+            let fields = ledger.add_to(&mut made, |topic| options.record_bytes_max(topic));
+            self.ledger_fields.extend(fields.into_iter().map(Some));
+        }
         self.batches.extend(made);
+        self.ledger_fields.resize(self.batches.len(), None);
         self.unwritten.extend((unwritten != SkippedMessages::default()).then_some((batch.target.stream, unwritten)));
         Ok(())
     }

@@ -20,7 +20,7 @@ use crate::{
         error::{self, Error},
         metadata::Tuning,
         options::{LINGER_MS, MESSAGE_TIMEOUT_MS},
-        record::{HEADER_KEY, OutRecord, Stamp},
+        record::{HEADER_KEY, LedgerFields, OutRecord, Stamp},
     },
     records::Target,
 };
@@ -54,23 +54,34 @@ impl Transaction<'_> {
     ///
     /// They are handed over one request per batch at a time, so that none waits behind a request in flight (`LINGER_MS`).
     /// If a request is not answered `within` this time, all the rest follows, and the caller finds out why.
-    pub(super) fn send(&self, batches: &[Batch], within: Duration) -> Result<(), (KafkaError, usize)> {
+    pub(super) fn send(
+        &self,
+        batches: &[Batch],
+        ledger_fields: &[Option<LedgerFields>],
+        within: Duration,
+    ) -> Result<(), (KafkaError, usize)> {
         let mut unsent = Vec::with_capacity(batches.len());
-        batches.iter().fold(0, |position, batch| {
-            unsent.push((position, &*batch.target, batch.records.as_slice()));
+        batches.iter().zip(ledger_fields).fold(0, |position, (batch, fields)| {
+            unsent.push((position, &*batch.target, batch.records.as_slice(), *fields));
             position + batch.records.len()
         });
         let mut request_bytes = self.tuning.batch_bytes;
         loop {
-            for (position, target, records) in &mut unsent {
+            for (position, target, records, fields) in &mut unsent {
                 let now;
                 (now, *records) = records.split_at(fitting(records.iter().map(OutRecord::bytes), request_bytes));
                 for record in now {
-                    self.producer.send(self.record(*position, target, record)).map_err(|(e, _)| (e, *position))?;
+                    self.producer
+                        .send(self.record(*position, target, record, *fields))
+                        .map_err(|(e, _)| (e, *position))?;
                     *position += 1;
+                    // Only a batch's first record has the flag.
+                    if let Some(fields) = fields {
+                        fields.is_after_gap = false;
+                    }
                 }
             }
-            unsent.retain(|(_, _, records)| !records.is_empty());
+            unsent.retain(|(_, _, records, _)| !records.is_empty());
             if unsent.is_empty() {
                 self.flush();
                 return Ok(());
@@ -101,9 +112,14 @@ impl Transaction<'_> {
         position: usize,
         target: &'a Target,
         record: &'a OutRecord,
+        ledger_fields: Option<LedgerFields>,
     ) -> BaseRecord<'a, [u8], [u8], usize> {
-        let stamp = Stamp::of(record, self.cluster).encode();
-        let own = Header { key: HEADER_KEY, value: Some(stamp.as_slice()) };
+        let stamp = Stamp::of(record, self.cluster);
+        let header: &[u8] = match ledger_fields {
+            Some(fields) => &fields.encode(&stamp),
+            None => &stamp.encode(),
+        };
+        let own = Header { key: HEADER_KEY, value: Some(header) };
         let mut out: BaseRecord<'_, [u8], [u8], usize> = BaseRecord::with_opaque_to(&target.topic, position)
             .partition(target.partition)
             .payload(record.payload.as_ref())

@@ -36,11 +36,12 @@ pub struct Tail {
     pub truncated: bool,
 }
 
-/// A [`Tail`] with the receive time of every record that was read, in Unix milliseconds and in any order.
+/// A [`Tail`] with what the headers of the records that were read say beyond their [`TailRecord`]s.
 #[derive(Debug, Default)]
 pub(crate) struct TimedTail {
     pub(crate) tail: Tail,
-    pub(crate) received_ms: Vec<u64>,
+    /// The highest "complete through" time in Unix milliseconds; 0 if no record has one.
+    pub(crate) complete_through_ms: u64,
     /// The epoch, sequence and cursor of those that have one.
     pub(crate) cursors: Vec<((u64, u64), String)>,
 }
@@ -48,7 +49,7 @@ pub(crate) struct TimedTail {
 impl TimedTail {
     /// Appends a later tail to this one.
     pub(super) fn and(mut self, later: Self) -> Self {
-        self.received_ms.extend(later.received_ms);
+        self.complete_through_ms = self.complete_through_ms.max(later.complete_through_ms);
         self.cursors.extend(later.cursors);
         Self { tail: self.tail.and(later.tail), ..self }
     }

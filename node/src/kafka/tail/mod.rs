@@ -1,12 +1,14 @@
 //! Reads the tail of a topic for all streams of a writer at once: what the predecessor committed after the last ack
 //! that the new owner knows of. `pipeline` keeps a `TailReader` warm and reads once per takeover, after its own
 //! producer is open. Records are returned as stamped, without interpretation. `reading` does the work, on a dedicated
-//! thread.
+//! thread. `history` searches whole partitions for what they say about one stream's completeness.
 
 mod found;
+mod history;
 mod reader;
 mod reading;
 
 pub(crate) use found::TimedTail;
 pub use found::{Tail, TailRecord};
+pub(crate) use history::read_history;
 pub use reader::TailReader;

@@ -82,7 +82,7 @@ impl TailReader {
         without_times(self.read_timed(from).await)
     }
 
-    /// Like `read`, with the records' receive times.
+    /// Like `read`, with the records' cursors and "complete through" time.
     pub(crate) async fn read_timed(&self, from: Vec<(Target, Vec<(i32, i64)>)>) -> Vec<Result<TimedTail, Error>> {
         let streams = from.len();
         self.request(streams, |reply| Command::Read(from, reply)).await
@@ -94,18 +94,16 @@ impl TailReader {
         without_times(self.read_last_timed(of, records).await)
     }
 
-    /// Like `read_last`, with the records' receive times.
+    /// Like `read_last`, with the records' cursors and "complete through" time.
     pub(crate) async fn read_last_timed(&self, of: Vec<Target>, records: usize) -> Vec<Result<TimedTail, Error>> {
         let streams = of.len();
         self.request(streams, |reply| Command::ReadLast { of, records, offsets: LOOK_BACK_MAX, reply }).await
     }
 
-    /// Like `read_last` for one record, but searches only the very end of the partitions.
-    pub(crate) async fn read_last_at_end(&self, of: Vec<Target>) -> Vec<Result<Tail, Error>> {
+    /// Like `read_last_timed` for one record, but searches only the very end of the partitions.
+    pub(crate) async fn read_last_at_end(&self, of: Vec<Target>) -> Vec<Result<TimedTail, Error>> {
         let streams = of.len();
-        without_times(
-            self.request(streams, |reply| Command::ReadLast { of, records: 1, offsets: STEP_BACK, reply }).await,
-        )
+        self.request(streams, |reply| Command::ReadLast { of, records: 1, offsets: STEP_BACK, reply }).await
     }
 
     /// Returns the end of each stream's partition: the offset after the last record and its marker. Like `read`, it

@@ -28,7 +28,7 @@ use crate::{
         metadata::{METADATA_TTL, MetadataClient},
         options::Options,
         partition::KafkaPartition,
-        record::{HEADER_KEY, NO_STREAM, Stamp, cluster_tag, has_version_1_records},
+        record::{HEADER_KEY, LedgerFields, NO_STREAM, Stamp, cluster_tag, has_version_1_records},
         replicas,
     },
     records::{Target, marks::CURSOR_HEADER},
@@ -417,7 +417,8 @@ impl ReadRange {
 
     fn take(&mut self, message: &BorrowedMessage<'_>, cluster: u32, records_max: usize, tails: &mut Tails) {
         let header = message.headers().and_then(|headers| headers.iter().find(|header| header.key == HEADER_KEY));
-        let Some(stamp) = header.and_then(|header| header.value).and_then(Stamp::decode) else {
+        let header = header.and_then(|header| header.value).unwrap_or_default();
+        let Some(stamp) = Stamp::decode(header) else {
             self.foreign += 1;
             return;
         };
@@ -429,19 +430,27 @@ impl ReadRange {
         if stamp.stream == NO_STREAM {
             let streams: Vec<u64> = self.streams.keys().copied().filter(|id| has_version_1_records(*id)).collect();
             for stream in streams {
-                self.add(&Stamp { stream, ..stamp }, message, records_max, tails);
+                self.add(&Stamp { stream, ..stamp }, 0, message, records_max, tails);
             }
         } else {
-            self.add(&stamp, message, records_max, tails);
+            let through_ms = LedgerFields::decode(header).map_or(0, |fields| fields.complete_through_ms);
+            self.add(&stamp, through_ms, message, records_max, tails);
         }
     }
 
     /// Adds a record to the tail of its stream, if that stream is being read.
-    fn add(&mut self, stamp: &Stamp, message: &BorrowedMessage<'_>, records_max: usize, tails: &mut Tails) {
+    fn add(
+        &mut self,
+        stamp: &Stamp,
+        through_ms: u64,
+        message: &BorrowedMessage<'_>,
+        records_max: usize,
+        tails: &mut Tails,
+    ) {
         let offset = message.offset();
         let Some(cursor) = self.streams.get_mut(&stamp.stream) else { return };
         cursor.seen += 1;
-        let Ok(TimedTail { tail, received_ms, cursors }) = &mut tails[cursor.number] else { return };
+        let Ok(TimedTail { tail, complete_through_ms, cursors }) = &mut tails[cursor.number] else { return };
         if offset < cursor.from {
             return;
         }
@@ -452,7 +461,7 @@ impl ReadRange {
         }
         tail.epoch_max = tail.epoch_max.max(stamp.epoch);
         tail.received_at_ns_max = tail.received_at_ns_max.max(stamp.received_at_ns);
-        received_ms.push(stamp.received_at_ns / 1_000_000);
+        *complete_through_ms = through_ms.max(*complete_through_ms);
         let marks =
             message.headers().into_iter().flat_map(|headers| headers.iter()).filter(|it| it.key == CURSOR_HEADER);
         let mark =

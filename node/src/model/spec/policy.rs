@@ -1,4 +1,7 @@
-//! The partition of records without a key, and the handling of records that are too large for their topic.
+//! The partition of records without a key, the handling of records that are too large for their topic, and
+//! the notices of an idle stream.
+
+use std::time::Duration;
 
 use super::{ConfigReader, RecordSpec, TopicSpec};
 use crate::model::{connector::Config, spec_keys as keys};
@@ -34,6 +37,8 @@ pub struct RecordPolicy {
     /// A record that is too large stops the stream instead of being skipped. Only an explicit `errors.tolerance=none`
     /// asks for that.
     pub stops_at_oversize: bool,
+    /// After this time without a record, a notice in the gap topic says how far the stream is complete.
+    pub heartbeat_interval: Option<Duration>,
 }
 
 impl RecordPolicy {
@@ -43,6 +48,7 @@ impl RecordPolicy {
         Self {
             partition: value(keys::PARTITION).and_then(PartitionChoice::parse),
             stops_at_oversize: value(keys::ERRORS_TOLERANCE).is_some_and(|value| value.eq_ignore_ascii_case("none")),
+            heartbeat_interval: value(keys::GAP_HEARTBEAT_MS).and_then(|ms| ms.parse().ok()).map(Duration::from_millis),
         }
     }
 
@@ -53,6 +59,17 @@ impl RecordPolicy {
 }
 
 impl ConfigReader<'_> {
+    /// Checks the interval of an idle stream's notices, which need a gap topic.
+    pub(super) fn check_heartbeat(&mut self) {
+        if !self.is_given(keys::GAP_HEARTBEAT_MS) {
+            return;
+        }
+        self.number(keys::GAP_HEARTBEAT_MS);
+        if !self.is_given(keys::GAP_TOPIC) {
+            self.lacks(keys::GAP_HEARTBEAT_MS, keys::GAP_TOPIC);
+        }
+    }
+
     /// Checks `twinfeed.partition`, and warns if it is missing for a topic that is created with several partitions.
     pub(super) fn check_partition(&mut self, topic: &TopicSpec, records: &RecordSpec) {
         let created = topic.settings(&topic.name).1.partitions.filter(|_| topic.create);

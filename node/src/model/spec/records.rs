@@ -93,6 +93,7 @@ impl ConfigReader<'_> {
         spec.other_topics.extend(spec.dead_letters.iter().map(|letters| letters.topic.clone()));
         spec.gap_topic = self.side_topic(keys::GAP_TOPIC, &spec, topic);
         spec.other_topics.extend(spec.gap_topic.clone());
+        self.check_heartbeat();
         spec
     }
 

@@ -1,0 +1,128 @@
+// The complete periods and the gaps of a stream, as a timeline. The node searches Kafka for them, so they are read rarely.
+
+import { h, show } from "./elements.js";
+import { ask, name } from "./node.js";
+import { marked, millis, some, span, time } from "./words.js";
+
+const REFRESH_MS = 30_000;
+const GAPS_LISTED_MAX = 10;
+// In percent of the timeline: a gap of a second must be visible in a day.
+const GAP_WIDTH_MIN = 0.3;
+const SVG = "http://www.w3.org/2000/svg";
+
+/** @typedef {{ state: string, from_ms: number, to_ms: number, cause: string }} Period */
+
+export class Coverage {
+  #box;
+  #select;
+  #stream = "";
+  #request = new AbortController();
+  #nextAt = 0;
+
+  /**
+   * @param {HTMLElement} box
+   * @param {HTMLSelectElement} select Chooses the length of the timeline, in seconds.
+   */
+  constructor(box, select) {
+    this.#box = box;
+    this.#select = select;
+    select.addEventListener("change", () => this.#restart());
+  }
+
+  /**
+   * Shows this stream, and reads its coverage again if that is due.
+   * @param {string} stream
+   */
+  follow(stream) {
+    if (this.#stream !== stream) {
+      this.#stream = stream;
+      this.#restart();
+    } else if (Date.now() >= this.#nextAt) {
+      this.#read();
+    }
+  }
+
+  #restart() {
+    this.#request.abort();
+    show(this.#box, h("p", { class: "empty" }, "Reading the topics …"));
+    this.#read();
+  }
+
+  async #read() {
+    const request = new AbortController();
+    const seconds = Number(this.#select.value);
+    this.#request = request;
+    this.#nextAt = Infinity;
+    let content;
+    try {
+      const { periods } = await ask(`api/streams/${name(this.#stream)}/coverage?seconds=${seconds}`, { signal: request.signal });
+      content = timeline(periods, seconds * 1000);
+    } catch (error) {
+      content = h("p", {}, marked("warn", h("span", {}, `The coverage cannot be read: ${error instanceof Error ? error.message : error}.`)));
+    }
+    if (request.signal.aborted) return;
+    this.#nextAt = Date.now() + REFRESH_MS;
+    show(this.#box, content);
+  }
+}
+
+/** @param {Period} period */
+const isGap = (period) => period.state === "gap" || period.state === "filled";
+/** @param {Period} period */
+const cause = (period) => (period.cause === "unknown" ? "unknown cause" : period.cause.replaceAll("_", " "));
+
+/**
+ * @param {Period[]} periods
+ * @param {number} lengthMs
+ */
+function timeline(periods, lengthMs) {
+  const toMs = Math.max(...periods.map((period) => period.to_ms));
+  const fromMs = toMs - lengthMs;
+  /** @param {string} state */
+  const inState = (state) => periods.filter((period) => period.state === state);
+  /** @param {string} state */
+  const total = (state) => span(inState(state).reduce((sum, period) => sum + period.to_ms - period.from_ms, 0));
+  const openGaps = inState("gap").length;
+  const bar = document.createElementNS(SVG, "svg");
+  bar.setAttribute("role", "img");
+  bar.setAttribute("aria-label", `Timeline with ${some(openGaps, "open gap")}`);
+  // Gaps are drawn last, so that nothing hides them.
+  bar.append(...["unknown", "complete", "filled", "gap"].flatMap(inState).map((period) => segment(period, fromMs, lengthMs)));
+  const gaps = periods.filter(isGap).reverse();
+  return [
+    bar,
+    h("div", { class: "ends" }, time(fromMs), time(toMs)),
+    h("p", { class: "legend" }, [
+      marked("good", `complete for ${total("complete")}`),
+      marked(openGaps > 0 ? "bad" : "good", some(openGaps, "open gap")),
+      inState("filled").length > 0 && marked("warn", some(inState("filled").length, "filled gap")),
+      marked("off", `unknown for ${total("unknown")}`),
+    ]),
+    gaps.length > 0 && h("ol", { class: "events" }, gaps.slice(0, GAPS_LISTED_MAX).map(line)),
+    gaps.length > GAPS_LISTED_MAX && h("small", {}, "wsctl connector coverage lists the earlier gaps, and the offsets of all."),
+  ];
+}
+
+/**
+ * @param {Period} period
+ * @param {number} fromMs
+ * @param {number} lengthMs
+ */
+function segment(period, fromMs, lengthMs) {
+  /** @param {number} atMs */
+  const percent = (atMs) => (Math.max(0, atMs - fromMs) / lengthMs) * 100;
+  const width = Math.max(percent(period.to_ms) - percent(period.from_ms), isGap(period) ? GAP_WIDTH_MIN : 0);
+  const rect = document.createElementNS(SVG, "rect");
+  const attributes = { class: period.state, x: `${Math.min(percent(period.from_ms), 100 - width)}%`, width: `${width}%`, height: "100%" };
+  for (const [key, value] of Object.entries(attributes)) rect.setAttribute(key, value);
+  const title = document.createElementNS(SVG, "title");
+  title.textContent = `${period.state} from ${new Date(period.from_ms).toISOString()} to ${new Date(period.to_ms).toISOString()}`;
+  rect.append(title);
+  return rect;
+}
+
+/** @param {Period} gap */
+function line(gap) {
+  const kind = h("span", { class: `kind ${gap.state === "gap" ? "bad" : "warn"}` }, gap.state);
+  return h("li", {}, time(gap.from_ms), " ", kind, " ", h("span", {}, `${millis(gap.to_ms - gap.from_ms)}: ${cause(gap)}`));
+}
