@@ -11,7 +11,7 @@ use crate::text::printable;
 /// The exit codes, stable across versions, as `wsctl help exit-codes` prints them.
 pub(crate) const EXIT_CODES: &str = "\
 0    success; `status`: healthy; `compare`, `diff`: nothing differs; `check`: OK
-1    the command failed; `status`: degraded; `compare`, `diff`: something differs; `check`: WARNING; `drill`: messages may be missing
+1    the command failed; `status`: degraded; `compare`, `diff`: something differs; `check`: WARNING; `drill`, `coverage`: messages may be missing
 2    usage error; `status`: critical; `check`: CRITICAL
 3    not found; `check`: UNKNOWN
 4    conflict: the resource already exists, or was changed concurrently

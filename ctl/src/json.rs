@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 use twinfeed_proto::admin::{
-    CompareConnectorResponse, ComparedLine, Connector, ConnectorStatus, Event, FailoverConnectorResponse,
-    GetStatusResponse, Member, SamplePair, Subscription, Task, Token, UpgradeClusterResponse, WhoAmIResponse,
+    CompareConnectorResponse, ComparedLine, Connector, ConnectorStatus, CoveragePeriod, Event,
+    FailoverConnectorResponse, GetStatusResponse, Member, RecordPosition, SamplePair, Subscription, Task, Token,
+    UpgradeClusterResponse, WhoAmIResponse,
 };
 
 use crate::text::rfc3339;
@@ -210,6 +211,22 @@ pub(crate) fn failover(f: &FailoverConnectorResponse) -> Value {
         "durationMs": f.duration_ms.to_string(),
         "alsoMoved": f.also_moved,
     })
+}
+
+/// Returns the periods of a stream, and how many of them are open gaps.
+pub(crate) fn coverage(name: &str, periods: &[CoveragePeriod], open_gaps: usize) -> Value {
+    let position =
+        |p: &RecordPosition| json!({ "topic": p.topic, "partition": p.partition, "offset": p.offset.to_string() });
+    let period = |p: &CoveragePeriod| {
+        json!({
+            "state": p.state().as_str_name(),
+            "startTime": moment(p.start_time.as_ref()),
+            "endTime": moment(p.end_time.as_ref()),
+            "cause": p.cause,
+            "positions": p.positions.iter().map(position).collect::<Vec<_>>(),
+        })
+    };
+    json!({ "name": name, "openGaps": open_gaps, "periods": periods.iter().map(period).collect::<Vec<_>>() })
 }
 
 fn moment(moment: Option<&Timestamp>) -> Value {

@@ -4,6 +4,7 @@
 
 mod canary;
 mod connect_rest;
+mod coverage;
 mod documents;
 mod membership;
 mod oversized;

@@ -18,6 +18,7 @@ use tonic_types::{ErrorDetails, StatusExt};
 use twinfeed_proto::admin::{
     cluster_service_server::{ClusterService, ClusterServiceServer},
     connector_service_server::{ConnectorService, ConnectorServiceServer},
+    coverage_service_server::{CoverageService, CoverageServiceServer},
     feed_service_server::{FeedService, FeedServiceServer},
     maintenance_service_server::{MaintenanceService, MaintenanceServiceServer},
     *,
@@ -38,6 +39,7 @@ pub(crate) struct FakeState {
     pub(crate) updated: Option<UpdateConnectorRequest>,
     /// The canned comparison. A quarter of its messages are reported as unmatched on the standby's subscription.
     pub(crate) compared: CompareConnectorResponse,
+    pub(crate) coverage: Vec<CoveragePeriod>,
 }
 
 /// A running fake cluster; stops when dropped.
@@ -66,6 +68,7 @@ impl Cluster {
                 bound.send(listener.local_addr().expect("bound")).expect("the test waits");
                 let serve = Server::builder()
                     .add_service(ConnectorServiceServer::new(fake.clone()))
+                    .add_service(CoverageServiceServer::new(fake.clone()))
                     .add_service(FeedServiceServer::new(fake.clone()))
                     .add_service(MaintenanceServiceServer::new(fake.clone()))
                     .add_service(ClusterServiceServer::new(fake))
@@ -487,6 +490,16 @@ impl ClusterService for Fake {
         let plugins =
             vec![plugin("a.Source", "source", vec![key]), plugin("a.Mask$Value", "transformation", Vec::new())];
         answer(ListPluginsResponse { plugins })
+    }
+}
+
+#[tonic::async_trait]
+impl CoverageService for Fake {
+    async fn get_coverage(&self, request: Request<GetCoverageRequest>) -> Answer<GetCoverageResponse> {
+        let GetCoverageRequest { name, last_seconds } = request.into_inner();
+        self.show("coverage", &name, &last_seconds.to_string())?;
+        let periods = self.facts.lock().expect("no test panics while holding it").coverage.clone();
+        answer(GetCoverageResponse { periods })
     }
 }
 

@@ -1,6 +1,7 @@
 //! `wsctl connector`: the verbs and their shared helpers for fetching connectors and formatting table rows.
 
 mod compare;
+mod coverage;
 mod create;
 mod delete;
 mod describe;
@@ -69,6 +70,9 @@ pub(crate) enum Command {
     /// Compare the two subscriptions, with sample messages (exit 0 no differences, 1 differences or not known yet)
     #[command(after_help = compare::EXAMPLES)]
     Compare(Named),
+    /// List the complete periods and the gaps of a stream, from its records (exit 0 no open gap, 1 an open gap)
+    #[command(after_help = coverage::EXAMPLES)]
+    Coverage(coverage::Arguments),
     /// Print live feed messages, each with the nodes that received it, fastest first
     #[command(after_help = tap::EXAMPLES)]
     Tap(tap::Arguments),
@@ -128,6 +132,7 @@ pub(crate) struct Named {
 pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result<u8, Error> {
     match command {
         Command::Compare(Named { name }) => return compare::run(invocation, &name).await,
+        Command::Coverage(arguments) => return coverage::run(invocation, &arguments).await,
         Command::Probe(arguments) => return probe::run(invocation, *arguments).await,
         Command::Create(arguments) => create::run(invocation, *arguments).await,
         Command::Ls => ls::run(invocation).await,
