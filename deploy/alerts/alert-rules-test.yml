@@ -93,3 +93,13 @@ tests:
   - {eval_time: 30m, alertname: TaskStalled, exp_alerts: [{exp_labels: {connector: held, task: "0", severity: warning}}]}
   - {eval_time: 30m, alertname: TaskSkipsRecords, exp_alerts: [{exp_labels: {connector: slow, severity: warning}}]}
   - {eval_time: 30m, alertname: GapReported, exp_alerts: [{exp_labels: {connector: slow, severity: critical}}]}
+# A time that lags by a ping interval does not alert, nor does that of a former owner. One that stands still does.
+- interval: 30s
+  input_series:
+  - {series: 'twinfeed_complete_through_timestamp_seconds{connector="lagging",instance="n1"}', values: '-10+30x20'}
+  - {series: 'twinfeed_complete_through_timestamp_seconds{connector="moved",instance="n1"}', values: '1x20'}
+  - {series: 'twinfeed_complete_through_timestamp_seconds{connector="moved",instance="n2"}', values: '0+30x20'}
+  - {series: 'twinfeed_complete_through_timestamp_seconds{connector="stuck",instance="n1"}', values: '0 30 60x18'}
+  alert_rule_test:
+  - {eval_time: 5m, alertname: CompletenessUnknown, exp_alerts: []}
+  - {eval_time: 7m, alertname: CompletenessUnknown, exp_alerts: [{exp_labels: {connector: stuck, severity: warning}}]}

@@ -105,6 +105,8 @@ impl AlertFixture {
             ("kafka.topic", self.topic(name)),
             ("websocket.reconnect.interval.ms", "200".to_owned()),
             ("websocket.reconnect.backoff.max.ms", "1000".to_owned()),
+            // "Complete through" must advance within the few seconds that are extrapolated.
+            ("twinfeed.websocket.ping.interval.ms", "500".to_owned()),
         ];
         config.extend(more.iter().map(|(key, value)| (*key, (*value).to_owned())));
         self.cluster.admin.create(name, &config)

@@ -132,6 +132,7 @@ const NO_LINE: Expected = Expected {
         "WebSocketDisconnected prices",
     ],
     late: &[
+        "CompletenessUnknown prices",
         "ConnectorNotRunning prices",
         "FeedRedundancyLost prices",
         "FrequentReconnections prices primary",
@@ -179,6 +180,7 @@ const FAILED: Expected = Expected {
         "WebSocketDisconnected prices",
     ],
     late: &[
+        "CompletenessUnknown prices",
         "ConnectorNotRunning prices",
         "ConnectorNotRunning topicless",
         "FeedRedundancyLost prices",
@@ -200,6 +202,10 @@ const HANGING: Expected = Expected {
         "QueueNearlyFull narrow",
     ],
     late: &[
+        "CompletenessUnknown bulk",
+        "CompletenessUnknown lone",
+        "CompletenessUnknown narrow",
+        "CompletenessUnknown prices",
         "ConnectorNotRunning bulk",
         "ConnectorNotRunning lone",
         "ConnectorNotRunning narrow",
