@@ -4,7 +4,11 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{invariants::Invariant, observation::Observation, scenario::ScenarioInfo};
+use crate::{
+    invariants::{Invariant, honest_completeness},
+    observation::Observation,
+    scenario::ScenarioInfo,
+};
 
 /// Outcome of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -63,9 +67,12 @@ impl RunResult {
             invariant.broken(facts, seen).map(|what| format!("{} {invariant:?}: {what}", invariant.id()))
         });
         let mut reasons: Vec<String> = broken.collect();
+        reasons.extend(honest_completeness::broken(seen));
         let verdict = if reasons.is_empty() { Verdict::Pass } else { Verdict::Fail };
         if verdict == Verdict::Fail {
-            reasons.extend(seen.books.findings.iter().take(5).cloned());
+            let further = seen.books.findings.iter().filter(|finding| !reasons.contains(finding));
+            let further: Vec<String> = further.take(5).cloned().collect();
+            reasons.extend(further);
         }
         Self { reasons, ..Self::of(facts, seed, verdict, seen) }
     }

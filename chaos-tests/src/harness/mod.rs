@@ -3,6 +3,7 @@
 
 mod admin;
 mod bad_clients;
+mod claims;
 mod cluster;
 pub mod connect;
 mod consumer;
@@ -26,12 +27,14 @@ mod scrape;
 mod shim;
 mod streams;
 mod tools;
+mod topic_reader;
 mod topics;
 mod writes;
 
 pub use crate::deprecated::harness::*;
 pub use admin::{Admin, ClusterEvent};
 pub use bad_clients::{BadClients, ClientBehaviour};
+pub use claims::{CompletenessClaims, LATENCY_SLACK_MS};
 pub use cluster::{Cluster, ClusterOptions, Node, RAFT_TIMEOUTS};
 pub use consumer::{ConsumerMeasurements, LiveConsumer};
 pub(crate) use contents::reader;
@@ -49,5 +52,6 @@ pub use scrape::{Distribution, exposition, metric, values};
 pub use shim::build_shim;
 pub use streams::StreamId;
 pub use tools::{Feed, FeedOptions, MissingRange, Silence, Verifier, VerifierReport};
+pub use topic_reader::TopicReader;
 pub use topics::{create_topic, create_topics, delete_topic, delete_topics};
 pub use writes::Writes;

@@ -1,4 +1,4 @@
-//! A record's stream id and receive time, read from its header. Only this module of the harness knows their offsets.
+//! A record's stream id and receive time, read from its header.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -6,6 +6,8 @@ use rdkafka::{
     Message as _,
     message::{BorrowedMessage, Headers as _},
 };
+
+use super::contents::StoredRecord;
 
 /// Header of every record, see docs/records.md.
 const HEADER_KEY: &str = "tf";
@@ -27,6 +29,10 @@ impl StreamId {
 
     pub(super) fn of(message: &BorrowedMessage<'_>) -> Option<Self> {
         Self::of_stamp(stamp(message)?)
+    }
+
+    pub(super) fn of_stored(record: &StoredRecord) -> Option<Self> {
+        Self::of_stamp(&record.headers.iter().find(|(key, _)| key == HEADER_KEY)?.1)
     }
 
     /// Formats the id for `twinfeed verify --stream`.

@@ -1,6 +1,7 @@
 //! The numbered A/B feed and the independent verifier, as processes of the product's own binary.
 
 use std::{
+    collections::BTreeMap,
     fmt,
     io::{Read as _, Write as _},
     net::{IpAddr, SocketAddr},
@@ -13,10 +14,13 @@ use anyhow::{Context as _, Result};
 use serde::Deserialize;
 
 use super::{
+    claims::CompletenessClaims,
     ledger::Ledger,
     process::{Process, binary, wait_for},
     streams::StreamId,
+    topic_reader::TopicReader,
 };
+use crate::invariants::honest_completeness;
 
 /// Default rate, in messages per second.
 const RATE: u64 = 5_000;
@@ -312,6 +316,11 @@ pub struct Silence {
 #[derive(Debug)]
 pub struct Verifier {
     process: Process,
+    bootstrap: String,
+    /// A comma-separated list.
+    topics: String,
+    /// The verified stream, if the topic has several.
+    stream: Option<StreamId>,
 }
 
 impl Verifier {
@@ -324,7 +333,8 @@ impl Verifier {
 
     /// Verifies one of the streams that share a topic, from the topic's current contents.
     pub fn start_stream(dir: &Path, bootstrap: &str, topic: &str, feed: &Feed, stream: StreamId) -> Result<Self> {
-        Self::start_with(dir, bootstrap, topic, feed, &["--stream", &stream.argument()])
+        let verifier = Self::start_with(dir, bootstrap, topic, feed, &["--stream", &stream.argument()])?;
+        Ok(Self { stream: Some(stream), ..verifier })
     }
 
     /// Starts a verifier with these further flags.
@@ -332,7 +342,8 @@ impl Verifier {
         let mut command = Command::new(binary("twinfeed")?);
         command.args(["verify", "--bootstrap", bootstrap, "--topic", topic, "--json", "--feed"]);
         command.arg(format!("http://{}", feed.address)).args(more);
-        Ok(Self { process: Process::start("verify", dir, &mut command)? })
+        let process = Process::start("verify", dir, &mut command)?;
+        Ok(Self { process, bootstrap: bootstrap.to_owned(), topics: topic.to_owned(), stream: None })
     }
 
     /// Waits for the end of the feed and for the records in flight, and returns the results.
@@ -341,6 +352,28 @@ impl Verifier {
         let line = text.lines().rfind(|line| line.starts_with('{')).with_context(|| {
             format!("the verifier exited with {code} and no verdict: {text}\n{}", self.process.log_tail())
         })?;
-        serde_json::from_str(line).with_context(|| format!("unreadable verdict: {line}"))
+        let mut report: VerifierReport =
+            serde_json::from_str(line).with_context(|| format!("unreadable verdict: {line}"))?;
+        // If nothing is missing, every claim of completeness is true.
+        if !report.missing.is_empty() {
+            for claims in self.read_claims()?.values() {
+                report.findings.extend(honest_completeness::violation(claims, &report.missing));
+            }
+        }
+        Ok(report)
+    }
+
+    /// Reads what the records of each verified stream claim.
+    fn read_claims(&self) -> Result<BTreeMap<Option<StreamId>, CompletenessClaims>> {
+        let mut claims: BTreeMap<Option<StreamId>, CompletenessClaims> = BTreeMap::new();
+        for topic in self.topics.split(',') {
+            TopicReader::new(&self.bootstrap, topic)?.read(|_, record| {
+                let stream = StreamId::of_stored(&record);
+                if self.stream.is_none() || self.stream == stream {
+                    claims.entry(stream).or_default().add(&record);
+                }
+            })?;
+        }
+        Ok(claims)
     }
 }

@@ -1,9 +1,10 @@
 //! The invariants, one per file. Each checks an observation and describes any violation. A scenario lists the ones that
-//! must hold; the numbers are those of docs/fault-matrix.md.
+//! must hold, except for `honest_completeness`, which always must. The numbers are those of docs/fault-matrix.md.
 
 mod bounded_resources;
 mod bounded_silence;
 mod convergence;
+pub(crate) mod honest_completeness;
 mod honest_redundancy;
 mod no_duplicate;
 mod no_loss;

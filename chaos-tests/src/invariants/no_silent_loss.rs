@@ -1,16 +1,14 @@
 //! I1': for every message missing from the topic, the cluster has reported a gap that contains its send time. This
 //! includes messages sent to no subscriber: an unreachable feed is a gap too.
 
-use crate::observation::Observation;
-
-/// Tolerance of the bounds: a path lags by its skew and jitter, and a frame is timestamped when read, not when sent.
-const SLACK_MS: u64 = 250;
+use crate::{harness::LATENCY_SLACK_MS, observation::Observation};
 
 pub(super) fn broken(seen: &Observation) -> Option<String> {
     let gaps: Vec<_> = seen.nodes.iter().flat_map(|node| &node.gaps).collect();
     let silent = seen.books.missing.iter().find(|missing| {
-        let reported =
-            |at_ms: u64| gaps.iter().any(|gap| gap.from_ms <= at_ms + SLACK_MS && at_ms <= gap.to_ms + SLACK_MS);
+        let reported = |at_ms: u64| {
+            gaps.iter().any(|gap| gap.from_ms <= at_ms + LATENCY_SLACK_MS && at_ms <= gap.to_ms + LATENCY_SLACK_MS)
+        };
         !reported(missing.from_ms) || !reported(missing.to_ms)
     });
     if let Some(missing) = silent {
