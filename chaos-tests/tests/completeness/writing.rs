@@ -1,0 +1,173 @@
+//! Faults between a node and the topic: a broker that stalls or commits early, a full buffer, and a poison message.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use twinfeed_chaos::harness::{
+    KafkaOptions, TopicReader,
+    kafka_proxy::{Api, KafkaProxy, RequestFault},
+    sleep_for, wait_for,
+};
+use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
+
+use crate::{
+    clusters::{self, PrivateCluster},
+    exchange::{Condition, FeedOptions, Path, now_ms},
+    oracle::{Gap, Outcome},
+    stream::{Keys, ORDINARY_RATE, SINGLE, Stream},
+};
+
+/// Makes a message's id its key. A message that is not JSON fails.
+const KEYED: Keys<'static> = &[
+    ("twinfeed.value.format", "json"),
+    ("transforms", "key,plain"),
+    ("transforms.key.type", "org.apache.kafka.connect.transforms.ValueToKey"),
+    ("transforms.key.fields", "id"),
+    ("transforms.plain.type", "org.apache.kafka.connect.transforms.ExtractField$Key"),
+    ("transforms.plain.field", "id"),
+];
+const SMALLEST_BUFFER: (&str, &str) = ("twinfeed.buffer.bytes.max", "1048576");
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns a feed that fills the smallest buffer in 3 s at the ordinary rate.
+fn large_trades() -> FeedOptions {
+    FeedOptions { padding_bytes: 16_000, ..FeedOptions::trades(1) }
+}
+
+/// The node does not read the feed while its buffer is full, and the server closes the connection meanwhile.
+pub(crate) fn closed_while_blocked() -> Result<()> {
+    let mut private = PrivateCluster::with_own_broker(1)?;
+    let keys = [SINGLE, SMALLEST_BUFFER, ("twinfeed.buffer.full", "block"), ("websocket.message.queue.size", "10")];
+    let stream = Stream::flowing(&private.addresses, large_trades(), &keys, ORDINARY_RATE)?;
+    private.broker()?.pause()?;
+    stream.wait_event("feed.blocked")?;
+    sleep_for(Duration::from_secs(2));
+    stream.exchange().set(Path::Primary, Condition::Closing);
+    sleep_for(Duration::from_secs(10));
+    private.broker()?.resume()?;
+    stream.wait_reconnected(Path::Primary, 1)?;
+    stream.finish_with_reported_loss().map(drop)
+}
+
+/// A repeated commit request commits some partitions of a later transaction, and the owner dies before it writes the rest.
+pub(crate) fn kill_after_partial_commit() -> Result<()> {
+    let mut private = PrivateCluster::start_with(3, KafkaOptions::Own { proxied: true }, Vec::new())?;
+    let keys = [KEYED, &[SINGLE, ("topic.creation.default.partitions", "4")]].concat();
+    let stream = Stream::flowing(&private.addresses, FeedOptions::trades(1), &keys, 200.0)?;
+    let status = commit_in_part(&stream, &private.kafka.proxies[0])?;
+    private.cluster.kill(&status.owner)?;
+    let killed_ms = now_ms();
+    private.kafka.proxies[0].release();
+    stream.wait_until("a new owner", || stream.status().is_some_and(|now| now.epoch > status.epoch))?;
+    let comparison = stream.finish_with_reported_loss()?;
+    let before_kill: Vec<_> = comparison.missing.iter().filter(|missing| missing.sent_ms < killed_ms).collect();
+    let has_hole = before_kill.windows(2).any(|pair| pair[0].id + 1 < pair[1].id);
+    stream.require(has_hole, "the fault is not proven: no transaction was committed in part")
+}
+
+/// Holds the records of one partition back until the copy of an earlier commit request has been answered.
+fn commit_in_part(stream: &Stream, proxy: &KafkaProxy) -> Result<ConnectorStatus> {
+    const ATTEMPTS_MAX: usize = 10;
+    for _ in 0..ATTEMPTS_MAX {
+        let status = stream.wait("a status", || stream.status())?;
+        let (touched, late) = (proxy.touched(), proxy.late());
+        proxy.set(Api::EndTxn, RequestFault::Duplicate(Duration::from_millis(1_200)), 1);
+        wait_for("a commit", REQUEST_TIMEOUT, || (proxy.touched() > touched).then_some(()))?;
+        proxy.set_after(2, Api::Produce, RequestFault::HoldUntilReleased, 1);
+        wait_for("a held request", REQUEST_TIMEOUT, || (proxy.held() > 0).then_some(()))?;
+        // On a slow machine the copy can come before the next transaction.
+        if proxy.late() == late {
+            wait_for("the answer to the copy", REQUEST_TIMEOUT, || (proxy.late() > late).then_some(()))?;
+            return Ok(status);
+        }
+        proxy.release();
+        stream.wait_progress()?;
+    }
+    bail!("the fault is not proven: the copy of the commit request always came too early")
+}
+
+/// All nodes restart, and Kafka does not answer for 4 s while they look for the cursor.
+pub(crate) fn cursor_read_from_stalled_broker() -> Result<()> {
+    const NODES: [&str; 3] = ["n1", "n2", "n3"];
+    let mut private = PrivateCluster::with_own_broker(NODES.len())?;
+    let keys = [("twinfeed.cursor.field", "/id"), ("twinfeed.cursor.parameter", "cursor")];
+    let stream = Stream::flowing(&private.addresses, FeedOptions::trades(1), &keys, ORDINARY_RATE)?;
+    for node in NODES {
+        private.cluster.kill(node)?;
+    }
+    let earlier_connections = stream.exchange().connections.len();
+    private.broker()?.pause()?;
+    for node in NODES {
+        private.cluster.start_node(node)?;
+    }
+    private.cluster.wait_settled()?;
+    sleep_for(Duration::from_secs(4));
+    private.broker()?.resume()?;
+    stream.wait_progress()?;
+    let all_resumed = stream.exchange().connections[earlier_connections..].iter().all(|new| new.cursor.is_some());
+    stream.require(all_resumed, "a node connected without the cursor")?;
+    stream.finish(Outcome::Exact).map(drop)
+}
+
+/// The buffer overflows for 27 s, during which the notices about that wait in the same buffer.
+pub(crate) fn notices_in_full_buffer(policy: &str) -> Result<()> {
+    const GAP_TOPIC: &str = "gaps";
+    let mut private = PrivateCluster::with_own_broker(1)?;
+    let keys = [SINGLE, SMALLEST_BUFFER, ("twinfeed.buffer.full", policy), ("twinfeed.gap.topic.name", GAP_TOPIC)];
+    let stream = Stream::flowing(&private.addresses, large_trades(), &keys, ORDINARY_RATE)?;
+    private.broker()?.pause()?;
+    stream.wait_event("gap")?;
+    sleep_for(Duration::from_secs(27));
+    private.broker()?.resume()?;
+    let missing = stream.finish_with_reported_loss()?.missing;
+    let mut reader = TopicReader::new(&private.addresses.bootstrap, GAP_TOPIC)?;
+    let mut notices: Vec<Gap> = Vec::new();
+    let mut unnoticed = missing.len();
+    let waited = stream.wait_until("a notice for every lost message", || {
+        let is_read = reader.read(|_, record| notices.extend(Gap::of_notice(&record))).is_ok();
+        unnoticed = missing.iter().filter(|lost| !notices.iter().any(|gap| gap.contains(lost.sent_ms))).count();
+        is_read && unnoticed == 0
+    });
+    waited.map_err(|error| error.context(format!("{unnoticed} lost messages are outside the notices {notices:?}")))
+}
+
+/// An operator corrects a connector that has failed on a message, and restarts it at once.
+pub(crate) fn restart_after_poison_message() -> Result<()> {
+    let stream = Stream::flowing(&clusters::shared()?, FeedOptions::trades(1), KEYED, ORDINARY_RATE)?;
+    stream.exchange().broadcast("not JSON");
+    stream.wait_until("a failed connector", || {
+        stream.status().is_some_and(|status| status.state() == ConnectorState::Failed)
+    })?;
+    // A backlog builds up.
+    sleep_for(Duration::from_secs(1));
+    stream.admin.configure(&stream.name, &[("errors.tolerance", "all".to_owned())])?;
+    // A restart that would lose messages may be refused.
+    if let Err(refusal) = stream.admin.restart(&stream.name) {
+        let code = refusal.downcast_ref::<tonic::Status>().map(tonic::Status::code);
+        stream.require(code == Some(tonic::Code::FailedPrecondition), &format!("the restart failed: {refusal:#}"))?;
+    }
+    stream.wait_progress()?;
+    stream.wait_redundant()?;
+    stream.finish(Outcome::Exact).map(drop)
+}
+
+/// The broker runs for only 30 ms in every 1.5 s, so that it is equally slow for all nodes.
+pub(crate) fn starved_broker() -> Result<()> {
+    const STREAMS: usize = 4;
+    const ROUNDS: usize = 30;
+    let mut private = PrivateCluster::with_own_broker(3)?;
+    let start = |_| Stream::flowing(&private.addresses, FeedOptions::trades(1), &[], ORDINARY_RATE);
+    let streams: Vec<Stream> = (0..STREAMS).map(start).collect::<Result<_>>()?;
+    let starved_ms = now_ms();
+    for _ in 0..ROUNDS {
+        private.broker()?.pause()?;
+        sleep_for(Duration::from_millis(1_470));
+        private.broker()?.resume()?;
+        sleep_for(Duration::from_millis(30));
+    }
+    for stream in &streams {
+        stream.forbid_events(&["owner.replaced", "takeover.started"], starved_ms)?;
+        stream.finish(Outcome::Exact)?;
+    }
+    Ok(())
+}
