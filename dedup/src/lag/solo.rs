@@ -61,7 +61,7 @@ mod tests {
     fn a_period_is_backdated_to_when_the_other_side_fell_silent() {
         let mut solo = SoloPeriods::default();
         solo.backdate(5_000);
-        assert_eq!(solo.since_ms(), None, "no period has begun");
+        assert_eq!(solo.since_ms, None, "no period has begun");
         solo.begin(10_000);
         solo.backdate(9_000);
         solo.backdate(9_500);
