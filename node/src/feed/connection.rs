@@ -2,28 +2,28 @@
 //! Frames are forwarded in order, in batches of whatever is readable. Pings check that the peer is alive, and a close
 //! is answered immediately. The socket is not read while the writer's inbox is full: the pipeline decides how to handle
 //! overflow. Writes never block on the peer, because a stop must not depend on it.
+//!
+//! This file has the event loop and the timers. `exchange` reads and writes the socket, and `forwarding` fills the inbox.
 
-use std::{
-    future::{pending, poll_fn},
-    mem,
-    pin::pin,
-    task::{Context, Poll},
-    time::Duration,
-};
+mod exchange;
+mod forwarding;
+
+use std::{future::pending, mem, pin::pin, time::Duration};
 
 use bytes::Bytes;
-use futures_util::{SinkExt, StreamExt, future::OptionFuture};
+use futures_util::{SinkExt, future::OptionFuture};
 use tokio::{
     sync::{broadcast, watch},
     time::{Instant, MissedTickBehavior, interval, sleep_until, timeout},
 };
 use tokio_tungstenite::tungstenite::{
-    self, Message,
+    Message,
     protocol::{CloseFrame, frame::coding::CloseCode},
 };
-
 use tokio_util::sync::CancellationToken;
+use twinfeed_writer::marks::Mark;
 
+use self::forwarding::Overlap;
 use super::{
     backoff::ConnectionSummary,
     calls::{CallOutcome, Calls},
@@ -31,27 +31,21 @@ use super::{
     decoding::Decoder,
     dial::{Dialed, Socket},
     intake::Intake,
+    marking::Marking,
     moderation::{Moderation, ReadPeriod},
     outgoing::OutgoingMessages,
-    outlet::{BATCH_FRAMES_MAX, SessionOutput},
+    outlet::SessionOutput,
     protocol::FeedProtocol,
     read_limit::ReadLimiter,
-    renewal::{OVERLAP, OVERLAP_BYTES_MAX},
     token::Bearer,
     values::Values,
-    websocket_error::{closed, explain, from_websocket},
 };
 use crate::{
-    clock::{wall_ms, wall_ns},
-    model::{
-        frame::{EndKind, Frame, FrameKind},
-        spec::FeedSpec,
-    },
+    clock::wall_ms,
+    model::{frame::EndKind, spec::FeedSpec},
     net::{Client, DialStage, Error},
 };
 
-/// Payload size at which an event accepts no further frames.
-pub(super) const BATCH_BYTES_MAX: usize = 256 * 1024;
 /// Timeout for sending the close frame. It is short so that a peer that does not read delays nothing.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Timeout for the server's close frame, if the messages before it matter.
@@ -82,14 +76,6 @@ pub(super) struct ConnectionSetup<'a> {
     pub(super) read_period: ReadPeriod,
 }
 
-/// The frames of a connection that is about to replace another one.
-#[derive(Default)]
-struct Overlap {
-    frames: Vec<Frame>,
-    bytes: usize,
-    ends_at: Option<Instant>,
-}
-
 /// One connection and the subscription on it.
 pub(super) struct Connection<'a> {
     socket: Socket,
@@ -102,6 +88,8 @@ pub(super) struct Connection<'a> {
     commits: Option<broadcast::Receiver<Vec<u64>>>,
     /// Set until the connection has replaced its predecessor.
     overlap: Option<Overlap>,
+    /// The marks that have not been forwarded yet, each with the number of unforwarded frames that precede it.
+    marks: Vec<(usize, Mark)>,
     /// The server's first announcement of a disconnect.
     announcement: watch::Sender<Option<Bytes>>,
     bearer: Option<Bearer>,
@@ -149,6 +137,7 @@ impl<'a> Connection<'a> {
         let (mut conversation, mut intake) =
             (FeedProtocol::new(spec, subscribes, now), Intake::new(&spec.rules, skipped));
         conversation.has_calls = calls.as_ref().is_some_and(|calls| calls.follow_greeting());
+        conversation.marking = Marking::new(spec, outlet.mark_origin().unwrap_or(now));
         intake.answers_after_commit = commits.is_some();
         Self {
             socket,
@@ -159,6 +148,7 @@ impl<'a> Connection<'a> {
             calls,
             commits,
             overlap: None,
+            marks: Vec::new(),
             announcement: watch::Sender::new(None),
             bearer,
             conversation,
@@ -187,17 +177,6 @@ impl<'a> Connection<'a> {
 
     pub(super) fn announcement(&self) -> watch::Receiver<Option<Bytes>> {
         self.announcement.subscribe()
-    }
-
-    /// Subscribes and reads for the time of the overlap, or until the predecessor has ended, without forwarding anything.
-    pub(super) async fn overlap(&mut self, predecessor_ended: &CancellationToken) -> Result<(), ConnectionEnd> {
-        self.overlap = Some(Overlap::default());
-        let (_keeps_open, mut never) = watch::channel(String::new());
-        let end = self.read(&mut never, predecessor_ended).await;
-        let mut frames = self.overlap.take().unwrap_or_default().frames;
-        frames.append(&mut self.intake.frames);
-        self.intake.frames = frames;
-        end.map_or(Ok(()), Err)
     }
 
     /// Reads until the connection ends, the session is stopped, `asked` requests a reconnect, or it is `replaced`. Frames
@@ -238,16 +217,19 @@ impl<'a> Connection<'a> {
     /// Returns `None` if `until` is cancelled or the overlap is over; the connection can then be read further.
     async fn read(&mut self, asked: &mut watch::Receiver<String>, until: &CancellationToken) -> Option<ConnectionEnd> {
         let (mut stopped, mut interrupted) = (pin!(self.outlet.stop.cancelled()), pin!(until.cancelled()));
+        let ping_requests = &self.outlet.ping_requests;
+        let mut ping_requested = pin!(ping_requests.notified());
         let mut tick = interval(self.tick_period());
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut end, mut calls, mut commits) = (None, self.calls.take(), self.commits.take());
         let end = loop {
             if !self.is_subscribed && self.conversation.is_subscribed() && self.unflushed_since.is_none() {
-                (self.is_subscribed, self.idle_since) = (true, Instant::now());
+                self.subscribed();
                 // Ignore reconnect requests made for an earlier connection, or before this one was fully subscribed.
                 asked.mark_unchanged();
             }
-            if self.overlap.is_none() && !(self.open().await && self.forward_frames().await) {
+            self.collect_marks();
+            if self.overlap.is_none() && !(self.open().await && self.forward().await) {
                 break Some(ConnectionEnd::Stopped);
             }
             let overlap_ends_at = self.extend_overlap();
@@ -265,6 +247,12 @@ impl<'a> Connection<'a> {
                 () = at(overlap_ends_at) => break None,
                 reason = next(asked), if self.is_subscribed => break Some(ConnectionEnd::ReconnectRequested(reason)),
                 _ = tick.tick() => self.check(),
+                // During an overlap, the requests are for the predecessor.
+                () = &mut ping_requested, if self.is_open => {
+                    ping_requested.set(ping_requests.notified());
+                    self.conversation.marking.request_ping();
+                    None
+                }
                 Some(result) = OptionFuture::from(calls.as_mut().map(|calls| calls.next(is_greeted))) => {
                     let outcome = calls.as_mut().map(|calls| calls.ended(result, &mut self.values));
                     outcome.and_then(|outcome| self.called(outcome))
@@ -287,16 +275,14 @@ impl<'a> Connection<'a> {
         end
     }
 
-    /// Sets the frames of an overlap aside, and returns when it ends.
-    fn extend_overlap(&mut self) -> Option<Instant> {
-        let (overlap, now) = (self.overlap.as_mut()?, Instant::now());
-        if !self.intake.frames.is_empty() {
-            overlap.bytes += self.intake.frames.iter().map(Frame::bytes).sum::<usize>();
-            overlap.frames.append(&mut self.intake.frames);
-            (self.alive_at, self.idle_since) = (now, now);
+    /// Notes that every subscription message has been flushed, and acknowledged where that is required.
+    fn subscribed(&mut self) {
+        let now = Instant::now();
+        self.is_subscribed = true;
+        self.idle_since = now;
+        if self.outlet.mark_origin().is_some() {
+            self.conversation.prove_subscription(now);
         }
-        overlap.ends_at = overlap.ends_at.or(self.is_subscribed.then_some(now + OVERLAP));
-        if overlap.bytes >= OVERLAP_BYTES_MAX { Some(now) } else { overlap.ends_at }
     }
 
     fn called(&mut self, outcome: CallOutcome) -> Option<Error> {
@@ -309,16 +295,6 @@ impl<'a> Connection<'a> {
         None
     }
 
-    /// Notifies the writer once subscribing is complete, or earlier if data arrives: on some servers a thousand
-    /// subscription messages take minutes. Returns false if the session must stop.
-    async fn open(&mut self) -> bool {
-        if self.is_open || (!self.is_subscribed && self.intake.frames.is_empty()) {
-            return true;
-        }
-        self.is_open = true;
-        self.outlet.opened(self.subscription, self.dialed_at.elapsed()).await
-    }
-
     /// Returns a period that overruns a timeout by at most a quarter and is cheap enough for a thousand idle streams.
     fn tick_period(&self) -> Duration {
         let FeedSpec { ping_interval_ms, pong_timeout_ms, idle_timeout_ms, upgrade_timeout_ms, .. } = *self.spec;
@@ -326,145 +302,6 @@ impl<'a> Connection<'a> {
         let limits = [ping_interval_ms, pong_timeout_ms, idle_timeout_ms, upgrade_timeout_ms, answer_timeout_ms];
         let least = limits.into_iter().filter(|ms| *ms > 0).min().unwrap_or(1000);
         Duration::from_millis((least / 4).clamp(5, 1000))
-    }
-
-    /// Reads the next batch. Cancel safe, like `poll_batch`.
-    async fn next_batch(&mut self) -> Option<Error> {
-        if self.read_at > Instant::now() {
-            sleep_until(self.read_at).await;
-        }
-        poll_fn(|cx| self.poll_batch(cx)).await
-    }
-
-    /// Collects the frames that are readable now, without waiting for more once it has any. Control frames and
-    /// keep-alives also count towards the batch limit, so that a flood of them cannot starve the timers.
-    ///
-    /// Cancel safe: collected frames stay in `self.intake.frames`.
-    fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<Option<Error>> {
-        self.poll_send(cx);
-        if self.unsendable.is_some() {
-            return Poll::Ready(self.unsendable.take());
-        }
-        let (mut bytes, mut received_at_ns, mut is_read) = (0, 0, false);
-        // A batch larger than the queue's bound would wait for an empty queue.
-        for _ in 0..BATCH_FRAMES_MAX.min(self.spec.queue_frames_max.max(1)).min(self.inflow.burst()) {
-            let next = self.socket.poll_next_unpin(cx);
-            self.polled += usize::from(next.is_ready());
-            let (kind, payload) = match next {
-                // Return after non-data too: an acknowledgement may unblock the next subscription message.
-                Poll::Pending if is_read || !self.intake.frames.is_empty() => return Poll::Ready(None),
-                Poll::Pending => match self.write_failed.take() {
-                    Some(error) => return Poll::Ready(Some(error)),
-                    None => return Poll::Pending,
-                },
-                Poll::Ready(Some(Ok(Message::Text(text)))) => (FrameKind::Text, Bytes::from(text)),
-                Poll::Ready(Some(Ok(Message::Binary(binary)))) => (FrameKind::Binary, binary),
-                Poll::Ready(Some(Ok(Message::Pong(_)))) => {
-                    self.alive_at = Instant::now();
-                    continue;
-                }
-                Poll::Ready(Some(Ok(Message::Ping(_)))) => {
-                    self.conversation.ponged(Instant::now());
-                    continue;
-                }
-                // Never returned by a read.
-                Poll::Ready(Some(Ok(Message::Frame(_)))) => continue,
-                Poll::Ready(Some(Ok(Message::Close(_)))) => return Poll::Ready(Some(self.closed())),
-                Poll::Ready(Some(Err(error))) => return Poll::Ready(Some(self.broken(error))),
-                Poll::Ready(None) => {
-                    return Poll::Ready(Some(self.broken(tungstenite::Error::ConnectionClosed)));
-                }
-            };
-            if received_at_ns == 0 {
-                received_at_ns = wall_ns();
-            }
-            match self.take(Frame { kind, payload, received_at_ns }) {
-                Ok(size) => bytes += size,
-                Err(error) => return Poll::Ready(Some(error)),
-            }
-            is_read = true;
-            if bytes >= BATCH_BYTES_MAX || self.intake.frames.len() >= BATCH_FRAMES_MAX {
-                break;
-            }
-        }
-        Poll::Ready(None)
-    }
-
-    /// Takes a message and returns its size. Data is queued for forwarding; anything else is consumed here.
-    fn take(&mut self, frame: Frame) -> Result<usize, Error> {
-        let frame = self.decoder.decode(frame, self.socket.get_mut().take_deflated())?;
-        let size = frame.payload.len();
-        self.intake.take(frame, &mut self.conversation)?;
-        if self.intake.control.count == 0 && self.intake.control.rejection.is_none() {
-            return Ok(size);
-        }
-        let control = mem::take(&mut self.intake.control);
-        (self.alive_at, self.keep_alives) = (Instant::now(), self.keep_alives + control.count);
-        if control.has_heartbeat {
-            self.idle_since = self.alive_at;
-        }
-        if let Some(greeting) = control.greeting {
-            self.values.greeting = greeting;
-        }
-        if control.announcement.is_some() && self.announcement.borrow().is_none() {
-            self.announcement.send_replace(control.announcement);
-        }
-        control.rejection.map_or(Ok(size), |answer| Err(self.rejected(&answer)))
-    }
-
-    /// Sends the messages that are due, each into an empty write buffer. Pongs for a server that does not read fill
-    /// that buffer, and a message that does not fit would end the connection before the pong timeout.
-    fn poll_send(&mut self, cx: &mut Context<'_>) {
-        while self.unflushed_since.is_some() || self.conversation.next_send_at().is_some() {
-            let now = Instant::now();
-            match self.socket.poll_flush_unpin(cx) {
-                Poll::Pending => {
-                    self.unflushed_since.get_or_insert(now);
-                    return;
-                }
-                Poll::Ready(Ok(())) => self.unflushed_since = None,
-                Poll::Ready(Err(error)) => return self.cannot_write(error),
-            }
-            let Some(due) = self.conversation.next(now) else { return };
-            let message = match self.outgoing.build(&due, &mut self.values, wall_ns()) {
-                Ok(message) => message,
-                Err(error) => return self.unsendable = Some(error),
-            };
-            match self.socket.start_send_unpin(message) {
-                Ok(()) => self.unflushed_since = Some(now),
-                Err(error) => return self.cannot_write(error),
-            }
-        }
-    }
-
-    fn cannot_write(&mut self, error: tungstenite::Error) {
-        self.unflushed_since = None;
-        self.write_failed = Some(from_websocket(error, self.spec.message_bytes_max));
-    }
-
-    /// Forwards the collected frames, waiting for space in the inbox. Returns false if the session must stop.
-    async fn forward_frames(&mut self) -> bool {
-        let Some(last) = self.intake.frames.last() else { return true };
-        let (is_first, received_at_ms) = (self.last_message_ms == 0, last.received_at_ns / 1_000_000);
-        let space = self.intake.frames.len();
-        let frames = mem::replace(&mut self.intake.frames, Vec::with_capacity(space.min(BATCH_FRAMES_MAX)));
-        let full_since = Instant::now();
-        if !self.outlet.send_frames(self.subscription, frames, self.spec).await {
-            return false;
-        }
-        self.last_message_ms = received_at_ms;
-        if is_first {
-            self.publish();
-        }
-        // Take the time after the wait for space: no pong could be seen while the socket was not read.
-        let now = Instant::now();
-        self.conversation.extend_deadlines(now.duration_since(full_since));
-        // Not while subscribing: each subscription message may wait for the answer to the previous one.
-        if self.is_subscribed {
-            self.moderation.read(&**self.socket.get_ref().transport(), now);
-        }
-        (self.alive_at, self.idle_since) = (now, now);
-        true
     }
 
     /// Updates the status. Called from the timers, because taking the lock for every batch would be too slow.
@@ -529,21 +366,6 @@ impl<'a> Connection<'a> {
     async fn send_close(&mut self) {
         let close = CloseFrame { code: CloseCode::Normal, reason: "subscription stopped".into() };
         let _ = timeout(CLOSE_TIMEOUT, self.socket.send(Message::Close(Some(close)))).await;
-    }
-
-    fn rejected(&self, answer: &[u8]) -> Error {
-        // The token may have been sent in a subscription message.
-        self.bearer.iter().for_each(Bearer::refused);
-        let quoted = self.values.sent.quoted(answer);
-        Error::ended(EndKind::Rejected, format!("the server rejected the subscription: {quoted}"))
-    }
-
-    fn closed(&self) -> Error {
-        closed(self.socket.get_ref().closed(), &self.values.sent)
-    }
-
-    fn broken(&self, error: tungstenite::Error) -> Error {
-        explain(error, self.socket.get_ref().closed(), &self.values.sent, self.spec.message_bytes_max)
     }
 }
 

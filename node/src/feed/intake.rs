@@ -27,6 +27,8 @@ pub(super) struct ControlMessages {
     pub(super) count: u64,
     /// One of them resets the idle timeout.
     pub(super) has_heartbeat: bool,
+    /// The number of them that answer a text ping.
+    pub(super) pongs: u64,
     pub(super) greeting: Option<Bytes>,
     pub(super) announcement: Option<Bytes>,
     pub(super) rejection: Option<Bytes>,
@@ -98,6 +100,7 @@ impl<'a> Intake<'a> {
             MessageClass::Announcement => self.control.announcement = Some(frame.payload),
             MessageClass::Rejection => return self.control.rejection = Some(frame.payload),
             MessageClass::Heartbeat => self.control.has_heartbeat = true,
+            MessageClass::Pong => self.control.pongs += 1,
             MessageClass::Control => {}
         }
         self.control.count += 1;

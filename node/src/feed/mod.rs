@@ -5,7 +5,8 @@
 //! `dial` opens a connection through `net`, subject to the rate limit in `hosts`, with a token from `token` and the
 //! `values` of its templates. `connection` subscribes as `protocol` directs, and reads through `guard`, `decoding` and
 //! `intake` until the end, as often as `moderation` allows. `session` reconnects with `backoff`, from a `cursor`, or ahead of
-//! an announced disconnect (`renewal`). `backfill` fetches missed messages from an archive.
+//! an announced disconnect (`renewal`). `marking` turns the answers to pings into marks, which follow the frames into the inbox.
+//! `backfill` fetches missed messages from an archive.
 
 mod backfill;
 mod backoff;
@@ -24,6 +25,7 @@ mod headers;
 mod hosts;
 mod intake;
 mod lists;
+mod marking;
 mod moderation;
 mod outgoing;
 mod outlet;
@@ -48,5 +50,6 @@ pub(crate) use context::{CursorReader, StreamContext};
 pub use dial::{DialOptions, fetch};
 pub use hosts::DialLimiter;
 pub(crate) use moderation::{READ_PERIOD, ReadPeriod};
+pub(crate) use outlet::SessionEvent;
 pub use session::{Session, SessionHandle, Subscription, inbox};
 pub use token::Tokens;

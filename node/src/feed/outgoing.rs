@@ -1,6 +1,5 @@
 //! The messages that a connection sends. `protocol` decides when; their times and signatures are computed then.
 
-use bytes::Bytes;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{escaping::Place, protocol::DueMessage, values::Values};
@@ -35,7 +34,7 @@ impl OutgoingMessages {
     pub(super) fn build(&self, due: &DueMessage, values: &mut Values, now_ns: u64) -> Result<Message, Error> {
         let mut moment = values.at(now_ns);
         let template = match due {
-            DueMessage::Ping => return Ok(Message::Ping(Bytes::new())),
+            DueMessage::Ping(payload) => return Ok(Message::Ping(payload.clone())),
             DueMessage::Answer(question) => {
                 moment.answered = question;
                 return moment.text(&self.reply, Place::Message).map(Message::text);

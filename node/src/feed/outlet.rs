@@ -1,11 +1,15 @@
 //! The outputs of a session: events for the writer, the status, and log lines. `session` and `connection` report
 //! through it; it makes no decisions.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use tokio::sync::watch;
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
+use twinfeed_writer::marks::Mark;
 
 use crate::{
     clock::wall_ms,
@@ -27,12 +31,36 @@ const WAIT_NOTICE_PREFIX: &str = "waiting ";
 /// Suffix of a failure that is retried while the connection stays open. It is cleared by the next success.
 const RETRY_NOTICE_SUFFIX: &str = "; retrying while the connection stays open";
 
+/// An entry in the inbox of a session that supplies marks.
+#[derive(Debug)]
+pub(crate) enum SessionEvent {
+    Feed(FeedEvent),
+    /// A mark of the open subscription. It follows every frame that was read before its proof.
+    Marked {
+        subscription: u64,
+        mark: Mark,
+    },
+}
+
+/// The sending side of a session's inbox.
+#[derive(Debug)]
+pub(super) enum EventSender {
+    WithoutMarks(Sender<FeedEvent>),
+    /// The times of the marks count from `origin`.
+    WithMarks {
+        events: Sender<SessionEvent>,
+        origin: Instant,
+    },
+}
+
 /// The output channels of a session.
 #[derive(Debug)]
 pub(super) struct SessionOutput {
-    pub(super) events: Sender<FeedEvent>,
+    pub(super) events: EventSender,
     pub(super) status: watch::Sender<SubscriptionReport>,
     pub(super) stop: CancellationToken,
+    /// Notified when the writer wants a mark from the open connection.
+    pub(super) ping_requests: Arc<Notify>,
     /// The redacted URL, for the log.
     pub(super) url: String,
     /// The cursor of the last message that was sent to the writer.
@@ -44,10 +72,32 @@ impl SessionOutput {
     /// Sends an event, waiting for space in the inbox. Returns false if the session must stop.
     pub(super) async fn send(&self, event: FeedEvent) -> bool {
         let weight = Weight { items: event.frames(), bytes: event.bytes() };
+        match &self.events {
+            EventSender::WithoutMarks(events) => self.enqueue(events, event, weight).await,
+            EventSender::WithMarks { events, .. } => self.enqueue(events, SessionEvent::Feed(event), weight).await,
+        }
+    }
+
+    /// Sends a mark like an event, if the inbox takes marks.
+    pub(super) async fn send_mark(&self, subscription: u64, mark: Mark) -> bool {
+        let EventSender::WithMarks { events, .. } = &self.events else { return true };
+        let weight = Weight { items: 1, bytes: size_of::<SessionEvent>() };
+        self.enqueue(events, SessionEvent::Marked { subscription, mark }, weight).await
+    }
+
+    async fn enqueue<T>(&self, events: &Sender<T>, event: T, weight: Weight) -> bool {
         tokio::select! {
             biased;
-            sent = self.events.send(event, weight) => sent.is_ok(),
+            sent = events.send(event, weight) => sent.is_ok(),
             () = self.stop.cancelled() => false,
+        }
+    }
+
+    /// Returns the start of the clock that marks use, or `None` if the inbox takes no marks.
+    pub(super) fn mark_origin(&self) -> Option<Instant> {
+        match self.events {
+            EventSender::WithoutMarks(_) => None,
+            EventSender::WithMarks { origin, .. } => Some(origin),
         }
     }
 

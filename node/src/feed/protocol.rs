@@ -10,8 +10,12 @@ use std::{
 
 use bytes::Bytes;
 use tokio::time::Instant;
+use twinfeed_writer::marks::Confirmation;
 
-use super::send_limit::SendLimiter;
+use super::{
+    marking::{Marking, PingKind, confirmation},
+    send_limit::SendLimiter,
+};
 use crate::{
     model::{
         frame::EndKind,
@@ -34,6 +38,8 @@ pub(super) enum MessageClass {
     Heartbeat,
     Greeting,
     Ack,
+    /// The answer to a text ping.
+    Pong,
     /// A message that needs an answer.
     Question,
     /// The server is about to close the connection.
@@ -45,7 +51,8 @@ pub(super) enum MessageClass {
 /// A message to send.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum DueMessage {
-    Ping,
+    /// A WebSocket ping with this payload.
+    Ping(Bytes),
     TextPing,
     /// The subscription message at this position.
     Subscription(usize),
@@ -88,12 +95,17 @@ pub(super) struct FeedProtocol<'a> {
     uncommitted: BTreeMap<u64, Bytes>,
     question_bytes: usize,
     pace: SendLimiter,
+    /// How far the server will have confirmed the subscription once it is complete.
+    confirmation: Confirmation,
+    pub(super) marking: Marking,
 }
 
 impl<'a> FeedProtocol<'a> {
     /// Without `subscribes`, no subscription message is sent.
     pub(super) fn new(feed: &'a FeedSpec, subscribes: bool, now: Instant) -> Self {
         let (spec, keep_alive) = (&feed.conversation, &feed.keep_alive);
+        // A server that carries subscriptions over from another connection acknowledges none of them.
+        let acknowledged = if subscribes { spec.acks } else { 0 };
         Self {
             spec,
             keep_alive,
@@ -111,7 +123,14 @@ impl<'a> FeedProtocol<'a> {
             uncommitted: BTreeMap::new(),
             question_bytes: 0,
             pace: SendLimiter::new(spec.messages_per_second, now),
+            confirmation: confirmation(feed.subscription_messages.len(), acknowledged),
+            marking: Marking::new(feed, now),
         }
+    }
+
+    /// Notes that the connection is subscribed and has flushed its messages. The answer to the next ping proves it.
+    pub(super) fn prove_subscription(&mut self, now: Instant) {
+        self.marking.requests_sent(self.confirmation, now);
     }
 
     /// Returns true once every subscription message has been sent, and acknowledged where that is required.
@@ -165,7 +184,13 @@ impl<'a> FeedProtocol<'a> {
         if self.pings || !self.questions.is_empty() || has_message {
             return Some(self.pace.free_at());
         }
-        self.ping_at().map(|at| at.max(self.pace.free_at()))
+        let requested_at = self.requested_ping().map(|(_, at)| at);
+        self.ping_at().into_iter().chain(requested_at).min().map(|at| at.max(self.pace.free_at()))
+    }
+
+    /// Returns the ping that has been requested for a mark. It waits for an expected greeting.
+    fn requested_ping(&self) -> Option<(PingKind, Instant)> {
+        self.marking.requested_ping().filter(|_| self.is_greeted())
     }
 
     /// Returns when the next text ping is due. None is sent before an expected greeting has arrived.
@@ -184,10 +209,17 @@ impl<'a> FeedProtocol<'a> {
             return Some(DueMessage::Answer(question));
         }
         if std::mem::take(&mut self.pings) {
-            return Some(DueMessage::Ping);
+            return Some(DueMessage::Ping(self.marking.ping_sent(now)));
         }
         if self.ping_at().is_some_and(|at| at <= now) {
             return self.text_ping(now);
+        }
+        // A requested ping comes last: under a low rate limit, such pings could otherwise take every slot.
+        if self.awaited != Awaited::Nothing || self.messages.is_empty() {
+            return match self.requested_ping()? {
+                (PingKind::WebSocket, _) => Some(DueMessage::Ping(self.marking.ping_sent(now))),
+                (PingKind::Text, _) => self.text_ping(now),
+            };
         }
         let message = self.messages.next()?;
         if self.acks_left > 0 {
@@ -201,6 +233,7 @@ impl<'a> FeedProtocol<'a> {
         *self.ping.as_mut()? = now + Duration::from_millis(self.keep_alive.ping_interval_ms);
         if self.keep_alive.pong.is_some() {
             self.pinged_since.get_or_insert(now);
+            self.marking.text_ping_sent(now);
         }
         Some(DueMessage::TextPing)
     }
@@ -231,7 +264,7 @@ impl<'a> FeedProtocol<'a> {
         let KeepAliveSpec { pong, reply, ignored, ignored_resets_idle, .. } = self.keep_alive;
         if pong.as_ref().is_some_and(|pong| pong.is(message)) {
             self.pinged_since = None;
-            return MessageClass::Control;
+            return MessageClass::Pong;
         }
         if reply.as_ref().is_some_and(|(asks, _)| asks.is(message)) {
             return MessageClass::Question;
@@ -296,7 +329,7 @@ mod tests {
         assert_eq!(conversation.next(began), Some(DueMessage::Subscription(0)));
         conversation.ping();
         assert_eq!((conversation.next(at(274)), conversation.next_send_at()), (None, Some(at(275))));
-        assert_eq!(conversation.next(at(275)), Some(DueMessage::Ping));
+        assert_eq!(conversation.next(at(275)), Some(DueMessage::Ping("1".into())));
         conversation.ponged(at(300));
         assert_eq!((conversation.next(at(824)), conversation.next(at(825))), (None, Some(DueMessage::Subscription(1))));
         assert!(!conversation.is_subscribed());
@@ -343,7 +376,7 @@ mod tests {
         assert_eq!((conversation.next(at(40)), conversation.next_send_at()), (None, Some(at(41))));
         assert_eq!(
             (conversation.classify(b"pong"), conversation.overdue(at(40)).is_some()),
-            (MessageClass::Control, false)
+            (MessageClass::Pong, false)
         );
         assert_eq!(conversation.next(at(41)), Some(DueMessage::TextPing));
         assert!(conversation.overdue(at(55)).is_none() && conversation.overdue(at(56)).is_some());

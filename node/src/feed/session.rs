@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::{
-    sync::{broadcast, watch},
+    sync::{Notify, broadcast, watch},
     time::{Instant, sleep, sleep_until},
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -18,7 +18,7 @@ use super::{
     context::StreamContext,
     cursor::ResumePoint,
     dial::{DialOptions, DialTarget, dial},
-    outlet::SessionOutput,
+    outlet::{EventSender, SessionEvent, SessionOutput},
     renewal,
 };
 use crate::{
@@ -63,6 +63,10 @@ impl Subscription {
 /// most 1 MiB or one message. A session also holds one batch that waits for space: up to 256 frames, and 256 KiB plus
 /// one message.
 pub fn inbox(spec: &FeedSpec) -> (Sender<FeedEvent>, Receiver<FeedEvent>) {
+    bounded_inbox(spec)
+}
+
+fn bounded_inbox<T>(spec: &FeedSpec) -> (Sender<T>, Receiver<T>) {
     queue::channel(spec.queue_frames_max, INBOX_BYTES.max(spec.message_bytes_max))
 }
 
@@ -84,6 +88,7 @@ pub struct SessionHandle {
     status: watch::Receiver<SubscriptionReport>,
     asks: watch::Sender<String>,
     away: watch::Sender<Instant>,
+    ping_requests: Arc<Notify>,
 }
 
 impl SessionHandle {
@@ -101,6 +106,11 @@ impl SessionHandle {
     /// Blocks new dials for `wait` from now. An open connection is not affected.
     pub fn delay_dials(&self, wait: Duration) {
         self.away.send_replace(Instant::now() + wait);
+    }
+
+    /// Asks the open connection for a ping, whose answer yields a mark. It is sent when the rate limits allow.
+    pub(crate) fn request_ping(&self) {
+        self.ping_requests.notify_one();
     }
 
     /// Stops the session and waits until its socket is closed; at most a fraction of a second.
@@ -123,17 +133,39 @@ enum SessionStep {
 impl Session {
     /// Prepares a session that sends its events to `out`, see [`inbox`]. Nothing is dialed before `run`.
     pub fn new(subscription: Subscription, out: Sender<FeedEvent>) -> (Self, SessionHandle) {
+        Self::sending_to(subscription, EventSender::WithoutMarks(out))
+    }
+
+    /// Prepares a session that also supplies marks, whose times count from `origin`, and returns its inbox too.
+    pub(crate) fn with_marks(
+        subscription: Subscription,
+        origin: Instant,
+    ) -> (Self, SessionHandle, Receiver<SessionEvent>) {
+        let (events, inbox) = bounded_inbox(&subscription.spec);
+        let (session, handle) = Self::sending_to(subscription, EventSender::WithMarks { events, origin });
+        (session, handle, inbox)
+    }
+
+    fn sending_to(subscription: Subscription, events: EventSender) -> (Self, SessionHandle) {
         let url = subscription.url.public.clone();
         let (status, watched) =
             watch::channel(SubscriptionReport { url: url.clone(), ..SubscriptionReport::default() });
         let (asks, asked) = watch::channel(String::new());
         let (away, until) = watch::channel(Instant::now());
         let stop = CancellationToken::new();
-        let handle = SessionHandle { stop: stop.clone().drop_guard(), status: watched, asks, away };
+        let ping_requests = Arc::new(Notify::new());
+        let handle = SessionHandle {
+            stop: stop.clone().drop_guard(),
+            status: watched,
+            asks,
+            away,
+            ping_requests: Arc::clone(&ping_requests),
+        };
         let outlet = SessionOutput {
-            events: out,
+            events,
             status,
             stop,
+            ping_requests,
             url,
             cursor: watch::Sender::new(None),
             sent: watch::Sender::default(),

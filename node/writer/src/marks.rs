@@ -9,82 +9,166 @@ pub use twinfeed_dedup::{Confirmation, Mark};
 /// Requested pings are sent once in this time on average, and up to `PINGS_IN_A_ROW_MAX` of them at once.
 const PING_EVERY_MS: u64 = 1_000;
 const PINGS_IN_A_ROW_MAX: u64 = 3;
-/// Number of unanswered pings that are remembered. No further ping is requested while that many are unanswered.
+/// No further ping of a kind is requested while this many are unanswered.
 const UNANSWERED_MAX: usize = 4;
+/// Number of unanswered pings of a kind that are remembered: ten minutes at the default interval. The answer to an
+/// older one proves nothing.
+const REMEMBERED_MAX: usize = 64;
+
+/// A ping of either kind. Numbers start at 1, in the order of sending.
+#[derive(Debug, Clone, Copy)]
+struct Ping {
+    number: u64,
+    sent_ms: u64,
+}
+
+/// The moment at which subscribing was complete on this side.
+#[derive(Debug, Clone, Copy)]
+struct SentRequests {
+    at_ms: u64,
+    /// The number of pings sent before. A time cannot tell whether a ping in the same millisecond came earlier.
+    pings_before: u64,
+    confirmation: Confirmation,
+}
 
 /// The source of one connection's marks.
+///
+/// There are two kinds of ping. A WebSocket ping carries a number, which its answer repeats. A text ping is a message in
+/// the feed's own protocol, whose answer is attributed to the oldest unanswered one.
 ///
 /// A server that has never answered a ping gives a weaker proof: when data arrives at least a second after the socket
 /// was emptied, the connection is taken to have been alive when the data before it arrived.
 #[derive(Debug, Default)]
 pub struct MarkSource {
-    /// The number and the time of each unanswered ping, oldest first.
-    unanswered: VecDeque<(u64, u64)>,
+    /// The unanswered WebSocket pings, oldest first.
+    unanswered: VecDeque<Ping>,
+    /// The unanswered text pings, oldest first, and the number of older ones that have been forgotten.
+    unanswered_texts: VecDeque<Ping>,
+    forgotten_texts: u64,
     pings_sent: u64,
     has_answered: bool,
+    has_answered_text: bool,
+    /// Requests are met with text pings.
+    uses_text_pings: bool,
     is_ping_requested: bool,
     /// The time by which the pings sent so far would have been sent at the average rate.
     paced_until_ms: u64,
-    /// When subscribing was complete on this side, until the server is known to have read that far.
-    requested: Option<(u64, Confirmation)>,
+    /// Set until the server is known to have read the last subscription message.
+    requested: Option<SentRequests>,
     /// When data last arrived, and the earliest such time after which the socket was empty.
     received_ms: Option<u64>,
     emptied_ms: Option<u64>,
+    /// The time of the latest `Alive` mark.
+    alive_ms: u64,
     marks: VecDeque<Mark>,
 }
 
 impl MarkSource {
     /// Notes that the last subscription message has been sent, and acknowledged if that is required. Requests a ping.
     pub fn requests_sent(&mut self, confirmation: Confirmation, now_ms: u64) {
-        self.requested = Some((now_ms, confirmation));
+        self.requested = Some(SentRequests { at_ms: now_ms, pings_before: self.pings_sent, confirmation });
         self.is_ping_requested = true;
     }
 
     /// Requests a ping, because a decision waits for a mark.
     pub fn request_ping(&mut self) {
-        self.is_ping_requested |= self.unanswered.len() < UNANSWERED_MAX;
+        self.is_ping_requested |= self.unanswered_of_requested_kind().len() < UNANSWERED_MAX;
+    }
+
+    fn unanswered_of_requested_kind(&self) -> &VecDeque<Ping> {
+        if self.uses_text_pings { &self.unanswered_texts } else { &self.unanswered }
+    }
+
+    /// Returns whether the server seems to ignore WebSocket pings: it has answered none of several.
+    pub fn ignores_pings(&self) -> bool {
+        !self.has_answered && self.unanswered.len() >= UNANSWERED_MAX
+    }
+
+    /// Sets whether the caller meets requests with text pings instead of WebSocket pings.
+    pub fn use_text_pings(&mut self, uses_text_pings: bool) {
+        self.uses_text_pings = uses_text_pings;
     }
 
     /// Returns when the requested ping may be sent; `None` if none is requested.
     pub fn ping_due_ms(&self) -> Option<u64> {
         let burst_ms = (PINGS_IN_A_ROW_MAX - 1) * PING_EVERY_MS;
         // The answer to the last ping may be all that is needed.
-        let awaited =
-            self.unanswered.back().filter(|(_, sent_ms)| self.requested.is_none_or(|(at_ms, _)| at_ms <= *sent_ms));
-        let awaited_until_ms = awaited.map_or(0, |(_, sent_ms)| sent_ms + PING_EVERY_MS);
+        let is_useful = |ping: &&Ping| self.requested.is_none_or(|requested| requested.pings_before < ping.number);
+        let awaited = self.unanswered_of_requested_kind().back().filter(is_useful);
+        let awaited_until_ms = awaited.map_or(0, |ping| ping.sent_ms + PING_EVERY_MS);
         self.is_ping_requested.then(|| self.paced_until_ms.saturating_sub(burst_ms).max(awaited_until_ms))
     }
 
-    /// Notes that a ping is being sent, requested or not. Returns the number that its payload must carry.
+    /// Notes that a WebSocket ping is being sent, requested or not. Returns the number that its payload must carry.
     pub fn ping_sent(&mut self, now_ms: u64) -> u64 {
+        let ping = self.next_ping(now_ms);
+        self.is_ping_requested &= self.uses_text_pings;
+        if self.unanswered.len() >= REMEMBERED_MAX {
+            self.unanswered.pop_front();
+        }
+        self.unanswered.push_back(ping);
+        ping.number
+    }
+
+    /// Notes that a text ping whose answer can be recognised is being sent, requested or not.
+    pub fn text_ping_sent(&mut self, now_ms: u64) {
+        let ping = self.next_ping(now_ms);
         self.is_ping_requested = false;
+        if self.unanswered_texts.len() >= REMEMBERED_MAX {
+            self.unanswered_texts.pop_front();
+            self.forgotten_texts += 1;
+        }
+        self.unanswered_texts.push_back(ping);
+    }
+
+    fn next_ping(&mut self, now_ms: u64) -> Ping {
         self.paced_until_ms = self.paced_until_ms.clamp(now_ms, now_ms + PING_EVERY_MS * PINGS_IN_A_ROW_MAX);
         self.paced_until_ms += PING_EVERY_MS;
         self.pings_sent += 1;
-        if self.unanswered.len() >= UNANSWERED_MAX {
-            self.unanswered.pop_front();
-        }
-        self.unanswered.push_back((self.pings_sent, now_ms));
-        self.pings_sent
+        Ping { number: self.pings_sent, sent_ms: now_ms }
     }
 
-    /// Notes the answer to the ping with this number. A server may skip the answers to earlier pings.
+    /// Notes the answer to the WebSocket ping with this number. A server may skip the answers to earlier pings.
     pub fn pong_received(&mut self, number: u64, now_ms: u64) {
-        let Some(position) = self.unanswered.iter().position(|(sent, _)| *sent == number) else { return };
-        let (_, sent_ms) = self.unanswered[position];
+        let Some(position) = self.unanswered.iter().position(|ping| ping.number == number) else { return };
+        let ping = self.unanswered[position];
         self.unanswered.drain(..=position);
         self.has_answered = true;
-        // A decision that still waits will ask again.
-        self.is_ping_requested &= self.requested.is_some_and(|(at_ms, _)| at_ms > sent_ms);
-        self.answer_received(sent_ms, now_ms);
+        self.ping_answered(ping, now_ms);
     }
 
-    /// Notes the answer to any message that was sent at `sent_ms`, such as a ping in the feed's own protocol.
+    /// Notes the answer to a text ping. If the server has skipped an answer, the mark is older than it could be.
+    pub fn text_pong_received(&mut self, now_ms: u64) {
+        if self.forgotten_texts > 0 {
+            self.forgotten_texts -= 1;
+        } else if let Some(ping) = self.unanswered_texts.pop_front() {
+            self.has_answered_text = true;
+            self.ping_answered(ping, now_ms);
+        }
+    }
+
+    fn ping_answered(&mut self, ping: Ping, now_ms: u64) {
+        let confirmed = self.requested.take_if(|requested| requested.pings_before < ping.number);
+        // A decision that still waits will ask again.
+        self.is_ping_requested &= self.requested.is_some();
+        self.mark(confirmed, ping.sent_ms, now_ms);
+    }
+
+    /// Notes the answer to any other message that was sent at `sent_ms`.
     pub fn answer_received(&mut self, sent_ms: u64, now_ms: u64) {
-        if let Some((_, confirmation)) = self.requested.take_if(|(requested_ms, _)| *requested_ms <= sent_ms) {
+        let confirmed = self.requested.take_if(|requested| requested.at_ms <= sent_ms);
+        self.mark(confirmed, sent_ms, now_ms);
+    }
+
+    /// Queues the marks of one answer. The times of `Alive` marks never decrease.
+    fn mark(&mut self, confirmed: Option<SentRequests>, alive_ms: u64, now_ms: u64) {
+        if let Some(SentRequests { confirmation, .. }) = confirmed {
             self.marks.push_back(Mark::Subscribed { at_ms: now_ms, confirmation });
         }
-        self.marks.push_back(Mark::Alive { at_ms: sent_ms });
+        if alive_ms >= self.alive_ms {
+            self.alive_ms = alive_ms;
+            self.marks.push_back(Mark::Alive { at_ms: alive_ms });
+        }
     }
 
     /// Notes that anything has arrived from the server.
@@ -92,6 +176,7 @@ impl MarkSource {
         self.received_ms = Some(now_ms);
         if let Some(emptied_ms) = self.emptied_ms.take_if(|emptied_ms| *emptied_ms + PING_EVERY_MS <= now_ms)
             && !self.has_answered
+            && !self.has_answered_text
         {
             self.answer_received(emptied_ms, now_ms);
         }
@@ -101,6 +186,11 @@ impl MarkSource {
     pub fn socket_emptied(&mut self) {
         let received_ms = self.received_ms.take();
         self.emptied_ms = self.emptied_ms.or(received_ms);
+    }
+
+    /// Returns whether [`Self::next_mark`] has a mark.
+    pub fn has_mark(&self) -> bool {
+        !self.marks.is_empty()
     }
 
     /// Returns the next mark. It must be delivered after all frames that have been read so far.
@@ -133,6 +223,35 @@ mod tests {
         source.pong_received(late, 9_001);
         source.pong_received(77, 9_002);
         assert_eq!(marks(&mut source), []);
+    }
+
+    #[test]
+    fn an_earlier_ping_in_the_same_millisecond_does_not_prove_the_subscription() {
+        let mut source = MarkSource::default();
+        let early = source.ping_sent(200);
+        source.requests_sent(Confirmation::SingleRequest, 200);
+        source.pong_received(early, 201);
+        assert_eq!(marks(&mut source), [Mark::Alive { at_ms: 200 }]);
+    }
+
+    #[test]
+    fn each_text_pong_answers_only_the_oldest_text_ping() {
+        let mut source = MarkSource::default();
+        source.text_pong_received(50);
+        source.text_ping_sent(100);
+        source.text_ping_sent(200);
+        source.text_pong_received(250);
+        source.text_ping_sent(300);
+        source.text_pong_received(350);
+        assert_eq!(marks(&mut source), [Mark::Alive { at_ms: 100 }, Mark::Alive { at_ms: 200 }]);
+
+        for now_ms in 0..REMEMBERED_MAX as u64 {
+            source.text_ping_sent(1_000 + now_ms);
+        }
+        source.text_pong_received(2_000);
+        assert_eq!(marks(&mut source), [], "the answer to the forgotten ping");
+        source.text_pong_received(2_001);
+        assert_eq!(marks(&mut source), [Mark::Alive { at_ms: 1_000 }]);
     }
 
     #[test]
