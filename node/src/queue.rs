@@ -1,6 +1,9 @@
 //! A channel bounded in both items and bytes, so that its memory use is limited whatever the item sizes. Modules use it
 //! where external data waits for an actor. An item larger than a bound is admitted when the queue is empty, since
-//! refusing it would block the sender forever. Nothing is ever dropped.
+//! refusing it would block the sender forever. No item is ever dropped.
+//!
+//! Within this crate a queue can also carry [`Note`]s between its items, in order and within the same bounds. The public
+//! methods skip them, so a queue whose item type is public can carry something that this type cannot express.
 
 use std::{
     pin::Pin,
@@ -8,9 +11,10 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 
+use bytes::Bytes;
 use tokio::sync::{Semaphore, TryAcquireError, mpsc};
 use tokio_stream::Stream;
 
@@ -35,6 +39,20 @@ pub struct Weight {
     pub bytes: usize,
 }
 
+/// Opaque bytes, and the id of what they are about.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Note {
+    pub(crate) subject: u64,
+    pub(crate) body: Bytes,
+}
+
+/// Anything that a queue carries.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Queued<T> {
+    Item(T),
+    Note(Note),
+}
+
 #[derive(Debug)]
 struct QueueCapacity {
     items: Semaphore,
@@ -47,7 +65,7 @@ struct QueueCapacity {
 
 #[derive(Debug)]
 struct Entry<T> {
-    value: T,
+    value: Queued<T>,
     /// The permits held from `QueueCapacity::items` and `QueueCapacity::bytes`.
     permits: (u32, u32),
     bytes: usize,
@@ -105,6 +123,11 @@ impl<T> Sender<T> {
     /// # Errors
     /// The receiver has been dropped.
     pub async fn send(&self, value: T, weight: Weight) -> Result<(), Closed> {
+        self.send_any(Queued::Item(value), weight).await
+    }
+
+    /// Like [`Self::send`], for an item or a note.
+    pub(crate) async fn send_any(&self, value: Queued<T>, weight: Weight) -> Result<(), Closed> {
         let space = &self.space;
         let (items, bytes) = space.permits(weight);
         // Always take items before bytes. A sender waiting for bytes then depends only on the receiver, so it cannot
@@ -121,6 +144,15 @@ impl<T> Sender<T> {
     /// # Errors
     /// The queue is full, or the receiver has been dropped.
     pub fn try_send(&self, value: T, weight: Weight) -> Result<(), TrySendError<T>> {
+        self.try_send_as(value, weight, Queued::Item)
+    }
+
+    /// Like [`Self::try_send`], for an item or a note.
+    pub(crate) fn try_send_any(&self, value: Queued<T>, weight: Weight) -> Result<(), TrySendError<Queued<T>>> {
+        self.try_send_as(value, weight, |value| value)
+    }
+
+    fn try_send_as<V>(&self, value: V, weight: Weight, wrap: fn(V) -> Queued<T>) -> Result<(), TrySendError<V>> {
         let space = &self.space;
         let (items, bytes) = space.permits(weight);
         let held =
@@ -129,7 +161,7 @@ impl<T> Sender<T> {
             Ok((held_items, held_bytes)) => {
                 held_items.forget();
                 held_bytes.forget();
-                self.enter(value, weight).map_err(|Closed| TrySendError::Closed)
+                self.enter(wrap(value), weight).map_err(|Closed| TrySendError::Closed)
             }
             Err(TryAcquireError::NoPermits) => Err(TrySendError::Full(value)),
             Err(TryAcquireError::Closed) => Err(TrySendError::Closed),
@@ -156,7 +188,7 @@ impl<T> Sender<T> {
     }
 
     /// Enqueues an item whose permits are already taken.
-    fn enter(&self, value: T, weight: Weight) -> Result<(), Closed> {
+    fn enter(&self, value: Queued<T>, weight: Weight) -> Result<(), Closed> {
         self.space.entries_waiting.fetch_add(1, Ordering::Relaxed);
         self.space.bytes_waiting.fetch_add(weight.bytes, Ordering::Relaxed);
         let entry = Entry { value, permits: self.space.permits(weight), bytes: weight.bytes };
@@ -180,14 +212,36 @@ impl<T> Clone for Sender<T> {
 impl<T> Receiver<T> {
     /// Receives the next item, or `None` once the queue is empty and every sender is dropped. Cancel safe.
     pub async fn recv(&mut self) -> Option<T> {
+        loop {
+            if let Queued::Item(item) = self.recv_any().await? {
+                return Some(item);
+            }
+        }
+    }
+
+    /// Like [`Self::recv`], including notes.
+    pub(crate) async fn recv_any(&mut self) -> Option<Queued<T>> {
         let entry = self.entries.recv().await?;
         Some(self.taken(entry))
     }
 
+    /// Returns the stream of items and notes.
+    pub(crate) fn with_notes(mut self) -> impl Stream<Item = Queued<T>> {
+        futures_util::stream::poll_fn(move |context| self.poll_any(context))
+    }
+
+    fn poll_any(&mut self, context: &mut Context<'_>) -> Poll<Option<Queued<T>>> {
+        self.entries.poll_recv(context).map(|entry| Some(self.taken(entry?)))
+    }
+
     /// Receives the next item if one is queued.
     pub fn try_recv(&mut self) -> Option<T> {
-        let entry = self.entries.try_recv().ok()?;
-        Some(self.taken(entry))
+        loop {
+            let entry = self.entries.try_recv().ok()?;
+            if let Queued::Item(item) = self.taken(entry) {
+                return Some(item);
+            }
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -204,7 +258,7 @@ impl<T> Receiver<T> {
         self.space.bytes_waiting.load(Ordering::Relaxed)
     }
 
-    fn taken(&self, entry: Entry<T>) -> T {
+    fn taken(&self, entry: Entry<T>) -> Queued<T> {
         let (items, bytes) = entry.permits;
         self.space.entries_waiting.fetch_sub(1, Ordering::Relaxed);
         self.space.bytes_waiting.fetch_sub(entry.bytes, Ordering::Relaxed);
@@ -219,7 +273,13 @@ impl<T> Stream for Receiver<T> {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
         let this = self.get_mut();
-        this.entries.poll_recv(context).map(|entry| Some(this.taken(entry?)))
+        loop {
+            match ready!(this.poll_any(context)) {
+                Some(Queued::Item(item)) => return Poll::Ready(Some(item)),
+                Some(Queued::Note(_)) => {}
+                None => return Poll::Ready(None),
+            }
+        }
     }
 }
 
@@ -290,6 +350,21 @@ mod tests {
         assert_eq!(sender.try_send(6, weight(1, 1)), Err(TrySendError::Closed));
         assert_eq!((sender.wait_for_space(weight(1, 1)).await, sender.is_closed()), (Err(Closed), true));
         sender.closed().await;
+    }
+
+    #[tokio::test]
+    async fn a_note_keeps_its_place_and_its_space_and_is_skipped_by_the_public_methods() {
+        let note = || Queued::Note(Note { subject: 7, body: Bytes::from_static(b"x") });
+        let (sender, mut receiver) = channel(8, 10);
+        for item in 1..=4 {
+            assert_eq!(sender.try_send_any(note(), weight(1, 1)), Ok(()));
+            assert_eq!(sender.try_send(item, weight(1, 1)), Ok(()));
+        }
+        assert_eq!(sender.try_send_any(note(), weight(1, 1)), Err(TrySendError::Full(note())));
+        assert_eq!((receiver.recv().await, receiver.try_recv(), receiver.next().await), (Some(1), Some(2), Some(3)));
+        assert_eq!(receiver.bytes(), 2);
+        drop(sender);
+        assert_eq!(receiver.with_notes().collect::<Vec<_>>().await, [note(), Queued::Item(4)]);
     }
 
     #[tokio::test]

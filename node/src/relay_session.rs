@@ -1,5 +1,7 @@
 //! The relay session type shared by `relay`, which keeps a session open, and `pipeline`, which uses it: an ordered,
 //! byte-bounded queue in each direction. A full session blocks only the message that does not fit.
+//!
+//! The messages of a stream's ledger travel in the same queues, as notes whose subject is the stream.
 
 pub use crate::deprecated::relay_session::*;
 use crate::{
@@ -7,7 +9,7 @@ use crate::{
         ids::{Epoch, NodeId, StreamId},
         relay::{OwnerMessage, StandbyMessage},
     },
-    queue::{Receiver, Sender, Weight, channel},
+    queue::{Queued, Receiver, Sender, Weight, channel},
 };
 
 /// Maximum bytes queued in one direction at each end; a single larger message is also admitted. Equal to the session's
@@ -65,6 +67,15 @@ impl Weigh for StreamMessage<StandbyMessage> {
 impl Weigh for StreamMessage<OwnerMessage> {
     fn bytes(&self) -> usize {
         self.message.bytes()
+    }
+}
+
+impl<M: Weigh> Weigh for Queued<M> {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Item(message) => message.bytes(),
+            Self::Note(ledger) => ledger.body.len(),
+        }
     }
 }
 

@@ -28,6 +28,7 @@ pub mod secret;
 pub mod sensitive;
 pub mod spec;
 pub mod spec_keys;
+pub(crate) mod subscription_names;
 pub mod task;
 pub(crate) mod template;
 pub mod version;

@@ -4,6 +4,7 @@
 //! busy relay this node's own subscriptions. Work that the writer has cancelled is dropped with its future, so its
 //! result can no longer arrive.
 
+mod commands;
 mod ledger;
 mod snapshots;
 mod splitting;
@@ -118,7 +119,7 @@ impl WriterActor {
         cancel: CancellationToken,
     ) -> Self {
         Self {
-            writer: Writer::new([], rand::random()),
+            writer: Writer::new([], rand::random()).with_marks(),
             members: StreamTable::new(role),
             lines: FeedConnections::new(options.spawner.clone()),
             junction: TrafficScheduler::default(),
@@ -190,17 +191,22 @@ impl WriterActor {
             }
             self.retarget();
             self.report_settled();
-            let now = self.now();
-            send_pending(&mut self.second_standby, &mut self.writer, now);
-            if self.relay_send_at.is_none_or(|at| at <= Instant::now()) {
-                self.relay_send_at = None;
-                send_pending(&mut self.relay, &mut self.writer, now);
-            }
+            self.send_to_peers();
         }
         self.cancel_snapshot_fetch();
         // Close handshakes take as long as the feed servers need; the batch in flight must not wait for them.
         let lines = std::mem::replace(&mut self.lines, FeedConnections::new(self.options.spawner.clone()));
         tokio::join!(lines.stop(), self.drain());
+    }
+
+    fn send_to_peers(&mut self) {
+        let now = self.now();
+        let peer_knows_ledger = self.cluster_version.has_ledger();
+        send_pending(&mut self.second_standby, &mut self.writer, peer_knows_ledger, now);
+        if self.relay_send_at.is_none_or(|at| at <= Instant::now()) {
+            self.relay_send_at = None;
+            send_pending(&mut self.relay, &mut self.writer, peer_knows_ledger, now);
+        }
     }
 
     fn now(&self) -> Now {
@@ -225,90 +231,7 @@ impl WriterActor {
         notices.into_iter().for_each(|notice| self.step(Input::KafkaNotice(notice)));
     }
 
-    // --- commands --------------------------------------------------------------------------------------------------
-
-    fn handle_command(&mut self, command: WriterCommand) {
-        self.cancel_snapshot_fetch();
-        match command {
-            WriterCommand::Assume(role) => {
-                self.members.role = role;
-                self.relay_send_at = None;
-                self.adjust_pace();
-                self.step(Input::Assume(role));
-                self.stage_changed();
-            }
-            WriterCommand::Join(stream) => {
-                if let Some(stream) = self.members.arrives(*stream) {
-                    self.join(stream);
-                }
-            }
-            WriterCommand::Resumes { stream, since_ms } => {
-                if self.members.resumes(stream, since_ms) {
-                    self.step(Input::Resumes { stream, since_ms });
-                }
-            }
-            WriterCommand::Resubscribes(stream) => self.step(Input::Resubscribes(stream)),
-            WriterCommand::Configure(stream) => self.configure(*stream),
-            WriterCommand::Convert(stream) => self.convert(*stream),
-            WriterCommand::Leave(stream) => {
-                self.lines.disconnect(stream);
-                if self.members.leaves(stream, Instant::now() + DRAIN_MAX) {
-                    self.step(Input::Leave { stream, at_once: false });
-                }
-            }
-            WriterCommand::Discard(stream) => {
-                self.members.leaves(stream, Instant::now());
-                self.step(Input::Leave { stream, at_once: true });
-            }
-            WriterCommand::Hold { stream, settled } => self.hold(stream, settled),
-            WriterCommand::SplitOff { stream, mut new, reply } => {
-                self.split_off(stream, &mut new);
-                drop(reply.send(new));
-            }
-            WriterCommand::Reach(kafka) => {
-                self.members.reach(&kafka);
-                self.options.kafka = *kafka;
-                self.is_producer_outdated = true;
-                if self.warm.clients.is_some() {
-                    self.warm = WarmUp::begin(&self.options);
-                }
-            }
-        }
-    }
-
-    fn join(&mut self, stream: StreamSetup) {
-        let (id, settings) = (stream.settings.stream, stream.settings.clone());
-        self.members.joined(stream);
-        self.connect(id, ConnectionSlot::Primary);
-        self.step(Input::Join(Box::new(settings)));
-        self.spilled.joined(id).into_iter().for_each(|found| self.step(found));
-        self.members.publish_one(id, &self.writer);
-        self.update_warm_targets();
-    }
-
-    fn connect(&mut self, stream: StreamId, slot: ConnectionSlot) {
-        if let Some(session) = self.members.session((stream, slot), &self.options.kafka) {
-            self.lines.connect((stream, slot), session);
-        }
-    }
-
-    fn configure(&mut self, stream: StreamSetup) {
-        let Some(stream) = self.members.reconfigured(stream) else { return };
-        let (id, settings) = (stream.settings.stream, stream.settings.clone());
-        self.members.joined(stream);
-        self.connect(id, ConnectionSlot::Primary);
-        self.step(Input::Configure(Box::new(settings)));
-        self.members.publish_one(id, &self.writer);
-    }
-
-    fn convert(&mut self, stream: StreamSetup) {
-        let Some(stream) = self.members.reconfigured(stream) else { return };
-        let (id, revision, feeds) = (stream.settings.stream, stream.settings.revision, stream.settings.feeds);
-        self.members.joined(stream);
-        self.step(Input::Feeds { stream: id, feeds });
-        self.step(Input::Revise { stream: id, revision });
-        self.members.publish_one(id, &self.writer);
-    }
+    // --- topics ----------------------------------------------------------------------------------------------------
 
     /// Switches streams to their new topics between two writes. Must run before the next flush.
     fn retarget(&mut self) {
@@ -535,6 +458,9 @@ impl WriterActor {
             .collect();
         let kafka_connected = self.warm.check();
         self.step(Input::Look(TickSnapshot { kafka_connected, lines }));
+        for (stream, subscription) in self.writer.take_ping_requests() {
+            self.lines.request_ping(stream, subscription);
+        }
         for id in due {
             self.announce_if_idle(id);
             self.members.publish_one(id, &self.writer);

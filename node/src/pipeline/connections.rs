@@ -6,7 +6,7 @@ use std::{
     ops::RangeInclusive,
     pin::Pin,
     task::{Context, Poll},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use futures_util::{
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use twinfeed_writer::ConnectionSnapshot;
 
 use crate::{
-    feed,
+    feed::{self, SessionEvent},
     model::{frame::FeedEvent, ids::StreamId, report::SubscriptionReport},
     queue,
     supervise::{Spawner, TaskHandle, TaskKind},
@@ -35,7 +35,7 @@ struct ConnectionEvent {
     id: (StreamId, ConnectionSlot),
     /// The connection's [`FeedConnection::number`].
     number: u64,
-    event: FeedEvent,
+    event: SessionEvent,
 }
 
 /// The events of one connection.
@@ -65,6 +65,8 @@ pub(super) struct FeedConnections {
 struct FeedConnection {
     /// Distinguishes this connection from the stream's earlier ones, whose remaining events are discarded.
     number: u64,
+    /// The id in the last `Opened` event that has left the inbox.
+    subscription: Option<u64>,
     handle: feed::SessionHandle,
     session: TaskHandle,
     status: watch::Receiver<SubscriptionReport>,
@@ -95,19 +97,19 @@ impl FeedConnections {
         }
     }
 
-    /// Opens a connection, replacing any earlier one with the same `id`.
+    /// Opens a connection, replacing any earlier one with the same `id`. The times of its marks count from `origin`.
     pub(super) fn connect(
         &mut self,
         id: (StreamId, ConnectionSlot),
         (connector, subscription, context): (&str, feed::Subscription, feed::StreamContext),
+        origin: Instant,
     ) {
         self.opened += 1;
         let number = self.opened;
         let read_period = context.read_period.clone();
         read_period.set(self.read_period);
-        let (feed_in, inbox) = feed::inbox(&subscription.spec);
+        let (session, handle, inbox) = feed::Session::with_marks(subscription, origin.into());
         let gauge = inbox.gauge();
-        let (session, handle) = feed::Session::new(subscription, feed_in);
         let session = self.spawner.spawn(TaskKind::FeedSession, format!("feed of {connector}"), |_| async move {
             session.with_context(context).run().await;
             Ok(())
@@ -122,8 +124,19 @@ impl FeedConnections {
         self.events.push(Inbox { stream: id.0, events: events.boxed() });
         let status = handle.status();
         // Dropping a replaced handle ends its session.
-        self.lines
-            .insert(id, FeedConnection { number, handle, session, status, inbox: gauge, is_blocked, read_period });
+        self.lines.insert(
+            id,
+            FeedConnection {
+                number,
+                subscription: None,
+                handle,
+                session,
+                status,
+                inbox: gauge,
+                is_blocked,
+                read_period,
+            },
+        );
     }
 
     /// Moves a stream's connections, which stay open, to a new set.
@@ -177,13 +190,24 @@ impl FeedConnections {
         }
     }
 
+    /// Asks the connection that has this subscription for a ping.
+    pub(super) fn request_ping(&self, stream: StreamId, subscription: u64) {
+        for (_, line) in self.lines.range(slots(stream)) {
+            if line.subscription == Some(subscription) {
+                line.handle.request_ping();
+            }
+        }
+    }
+
     /// Returns the next event of any stream, or `None` while there is no connection. Cancel safe.
-    pub(super) async fn next(&mut self) -> Option<((StreamId, ConnectionSlot), FeedEvent)> {
+    pub(super) async fn next(&mut self) -> Option<((StreamId, ConnectionSlot), SessionEvent)> {
         loop {
             let ConnectionEvent { id, number, event } = self.events.next().await?;
-            if self.lines.get(&id).is_some_and(|line| line.number == number) {
-                return Some((id, event));
+            let Some(line) = self.lines.get_mut(&id).filter(|line| line.number == number) else { continue };
+            if let SessionEvent::Feed(FeedEvent::Opened { subscription, .. }) = event {
+                line.subscription = Some(subscription);
             }
+            return Some((id, event));
         }
     }
 

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     kafka,
-    model::{ids::StreamId, version::LEDGER_VERSION},
+    model::{ids::StreamId, subscription_names::SubscriptionNames, version::LEDGER_VERSION},
     relay_session::SessionOffer,
 };
 
@@ -31,6 +31,7 @@ pub(super) enum WriterCommand {
     Join(Box<StreamSetup>),
     Resumes { stream: StreamId, since_ms: u64 },
     Resubscribes(StreamId),
+    NextNames(StreamId, Arc<SubscriptionNames>),
     Configure(Box<StreamSetup>),
     Convert(Box<StreamSetup>),
     Leave(StreamId),
@@ -86,6 +87,12 @@ impl WriterHandle {
     /// Notes that the stream's standby is changing its subscription messages, and that this owner will follow.
     pub async fn resubscribes(&self, stream: StreamId) {
         self.send(WriterCommand::Resubscribes(stream)).await;
+    }
+
+    /// Gives an owner the names in the configuration that its standby is changing to. If some are new, this implies
+    /// [`Self::resubscribes`].
+    pub(crate) async fn announce_names(&self, stream: StreamId, names: Arc<SubscriptionNames>) {
+        self.send(WriterCommand::NextNames(stream, names)).await;
     }
 
     /// Applies new options to a stream and reconnects it.

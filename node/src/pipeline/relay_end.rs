@@ -1,10 +1,14 @@
 //! A writer's relay session, at either end: receives messages, and sends them while the session has capacity.
 
-use twinfeed_writer::{Now, RelayMessage, Writer};
+use bytes::Bytes;
+use twinfeed_writer::{Now, RelayMessage, Relayed, Writer};
 
 use crate::{
-    model::relay::{OwnerMessage, StandbyMessage},
-    queue::TrySendError,
+    model::{
+        ids::StreamId,
+        relay::{OwnerMessage, StandbyMessage},
+    },
+    queue::{Note, Queued, TrySendError},
     relay_session::{OwnerSession, RelaySession, StandbySession, StreamMessage, Weigh},
 };
 
@@ -25,13 +29,15 @@ pub(super) struct SessionEnd<In, Out> {
     session: RelaySession<In, Out>,
     /// A message that did not fit; no more are taken from the writer until it is sent. Like messages in flight, it is
     /// lost if the session ends.
-    held: Option<Out>,
+    held: Option<Queued<Out>>,
 }
 
 /// An event of a relay session.
 pub(super) enum RelayEvent {
     FromStandby(StreamMessage<StandbyMessage>),
     FromOwner(StreamMessage<OwnerMessage>),
+    /// A message of the other end's ledger.
+    Ledger(StreamId, Bytes),
     /// A full session has capacity again.
     Writable,
     Ended,
@@ -39,6 +45,7 @@ pub(super) enum RelayEvent {
 
 enum SessionEvent<In> {
     Message(In),
+    Ledger(StreamId, Bytes),
     Writable,
     Ended,
 }
@@ -63,12 +70,13 @@ pub(super) async fn receive(relay: &mut Option<RelayEnd>) -> RelayEvent {
         None => std::future::pending().await,
         Some(RelayEnd::Standby(open)) => match open.receive().await {
             SessionEvent::Message(message) => RelayEvent::FromStandby(message),
+            SessionEvent::Ledger(stream, body) => RelayEvent::Ledger(stream, body),
             SessionEvent::Writable => RelayEvent::Writable,
             SessionEvent::Ended => RelayEvent::Ended,
         },
         Some(RelayEnd::SecondStandby(open)) => loop {
             match open.receive().await {
-                SessionEvent::Message(_) => {}
+                SessionEvent::Message(_) | SessionEvent::Ledger(..) => {}
                 SessionEvent::Writable => return RelayEvent::Writable,
                 SessionEvent::Ended => return RelayEvent::Ended,
             }
@@ -78,28 +86,58 @@ pub(super) async fn receive(relay: &mut Option<RelayEnd>) -> RelayEvent {
                 *stood = true;
                 RelayEvent::FromOwner(message)
             }
+            SessionEvent::Ledger(stream, body) => RelayEvent::Ledger(stream, body),
             SessionEvent::Writable => RelayEvent::Writable,
             SessionEvent::Ended => RelayEvent::Ended,
         },
     }
 }
 
-/// Moves the writer's outgoing messages into the session while it has capacity.
-pub(super) fn send_pending(relay: &mut Option<RelayEnd>, writer: &mut Writer, now: Now) {
+/// Moves the writer's outgoing messages into the session while it has capacity. Those of the ledger are dropped unless
+/// `peer_knows_ledger`: a message of an unknown kind would end the session.
+pub(super) fn send_pending(relay: &mut Option<RelayEnd>, writer: &mut Writer, peer_knows_ledger: bool, now: Now) {
     match relay {
         None => {}
-        Some(RelayEnd::Standby(open)) => open.send_pending(|| match writer.next_message()? {
-            RelayMessage::ToStandby(stream, message) => Some(StreamMessage { stream, message }),
-            RelayMessage::ToOwner(..) => None,
-        }),
-        Some(RelayEnd::SecondStandby(open)) => open.send_pending(|| match writer.next_for_second_standby(now)? {
-            RelayMessage::ToStandby(stream, message) => Some(StreamMessage { stream, message }),
-            RelayMessage::ToOwner(..) => None,
-        }),
-        Some(RelayEnd::Owner { open, .. }) => open.send_pending(|| match writer.next_message()? {
-            RelayMessage::ToOwner(stream, message) => Some(StreamMessage { stream, message }),
-            RelayMessage::ToStandby(..) => None,
-        }),
+        Some(RelayEnd::Standby(open)) => {
+            open.send_pending(|| next_sendable(|| writer.next_relayed(), peer_knows_ledger, for_standby));
+        }
+        Some(RelayEnd::SecondStandby(open)) => {
+            open.send_pending(|| for_standby(writer.next_for_second_standby(now)?).map(Queued::Item));
+        }
+        Some(RelayEnd::Owner { open, .. }) => {
+            open.send_pending(|| next_sendable(|| writer.next_relayed(), peer_knows_ledger, for_owner));
+        }
+    }
+}
+
+/// Returns the next message of `next` that the peer knows.
+fn next_sendable<M>(
+    mut next: impl FnMut() -> Option<Relayed>,
+    peer_knows_ledger: bool,
+    for_peer: fn(RelayMessage) -> Option<M>,
+) -> Option<Queued<M>> {
+    loop {
+        match next()? {
+            Relayed::Message(message) => return for_peer(message).map(Queued::Item),
+            Relayed::Ledger(stream, body) if peer_knows_ledger => {
+                return Some(Queued::Note(Note { subject: stream.0, body }));
+            }
+            _ => {}
+        }
+    }
+}
+
+fn for_standby(message: RelayMessage) -> Option<StreamMessage<OwnerMessage>> {
+    match message {
+        RelayMessage::ToStandby(stream, message) => Some(StreamMessage { stream, message }),
+        RelayMessage::ToOwner(..) => None,
+    }
+}
+
+fn for_owner(message: RelayMessage) -> Option<StreamMessage<StandbyMessage>> {
+    match message {
+        RelayMessage::ToOwner(stream, message) => Some(StreamMessage { stream, message }),
+        RelayMessage::ToStandby(..) => None,
     }
 }
 
@@ -117,19 +155,23 @@ impl<In, Out: Weigh> SessionEnd<In, Out> {
             }
         };
         tokio::select! {
-            message = incoming.recv() => message.map_or(SessionEvent::Ended, SessionEvent::Message),
+            message = incoming.recv_any() => match message {
+                Some(Queued::Item(message)) => SessionEvent::Message(message),
+                Some(Queued::Note(Note { subject, body })) => SessionEvent::Ledger(StreamId(subject), body),
+                None => SessionEvent::Ended,
+            },
             // Also fires if the receiver is gone; the incoming direction then ends shortly.
             _ = space => SessionEvent::Writable,
         }
     }
 
     /// Sends messages without waiting, and holds the first one that does not fit.
-    fn send_pending(&mut self, mut next: impl FnMut() -> Option<Out>) {
+    fn send_pending(&mut self, mut next: impl FnMut() -> Option<Queued<Out>>) {
         // Checked first: a message taken from the writer would be lost if the receiver is gone.
         while !self.session.outgoing.is_closed() {
             let Some(message) = self.held.take().or_else(&mut next) else { return };
             let weight = message.weight();
-            match self.session.outgoing.try_send(message, weight) {
+            match self.session.outgoing.try_send_any(message, weight) {
                 Ok(()) => {}
                 Err(TrySendError::Full(message)) => {
                     self.held = Some(message);
@@ -166,13 +208,13 @@ mod tests {
         let mut asked = 0;
         let mut next = || {
             asked += 1;
-            (asked <= 12).then_some(Large(asked))
+            (asked <= 12).then_some(Queued::Item(Large(asked)))
         };
         open.send_pending(&mut next);
-        assert_eq!((sent.bytes(), &open.held), (WAITING_BYTES_MAX, &Some(Large(5))));
+        assert_eq!((sent.bytes(), &open.held), (WAITING_BYTES_MAX, &Some(Queued::Item(Large(5)))));
         assert!(open.receive().now_or_never().is_none(), "no capacity and no incoming message");
         open.send_pending(&mut next);
-        assert_eq!(open.held, Some(Large(5)));
+        assert_eq!(open.held, Some(Queued::Item(Large(5))));
 
         for number in 1..=12 {
             assert_eq!(sent.recv().await, Some(Large(number)), "in order, none left out");
@@ -186,6 +228,28 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn ledger_messages_keep_their_order_and_are_dropped_for_a_peer_that_does_not_know_them() {
+        for (peer_knows_ledger, expected) in [(true, vec!["greet", "ledger", "greet"]), (false, vec!["greet", "greet"])]
+        {
+            let greet = || Relayed::Message(RelayMessage::ToStandby(StreamId(1), OwnerMessage::Greet));
+            let mut pending = [greet(), Relayed::Ledger(StreamId(2), "body".into()), greet()].into_iter();
+            // The session receives what it sends.
+            let (outgoing, incoming) = direction();
+            let mut open = SessionEnd::new(RelaySession { incoming, outgoing });
+            open.send_pending(|| next_sendable(|| pending.next(), peer_knows_ledger, for_standby));
+            let mut received = Vec::new();
+            while let Some(event) = open.receive().now_or_never() {
+                received.push(match event {
+                    SessionEvent::Message(StreamMessage { stream: StreamId(1), .. }) => "greet",
+                    SessionEvent::Ledger(StreamId(2), body) if body == "body" => "ledger",
+                    _ => "other",
+                });
+            }
+            assert_eq!(received, expected);
+        }
+    }
+
+    #[tokio::test]
     async fn a_session_without_a_receiver_takes_nothing_from_the_writer() {
         let (outgoing, sent) = direction::<Large>();
         let (far, incoming) = direction::<Large>();
@@ -193,7 +257,7 @@ mod tests {
         let mut asked = 0;
         open.send_pending(|| {
             asked += 1;
-            Some(Large(asked))
+            Some(Queued::Item(Large(asked)))
         });
         drop(sent);
         assert!(matches!(open.receive().now_or_never(), Some(SessionEvent::Writable)), "must not wait for ever");

@@ -4,11 +4,14 @@
 //! write the stream from the relay, its own subscription would fall behind by more than the window, and all of that
 //! would be written again once the standby's buffer is full.
 
+use twinfeed_writer::marks::Mark;
+
 use super::{
     connections::{ConnectionSlot, FeedConnections},
     relay_end::{RelayEnd, RelayEvent, receive},
 };
 use crate::{
+    feed::SessionEvent,
     model::{frame::FeedEvent, ids::StreamId, relay::StandbyMessage},
     relay_session::StreamMessage,
 };
@@ -19,6 +22,7 @@ const LEAD_MAX: usize = 65_536;
 /// An event from a feed connection or from the relay.
 pub(super) enum Traffic {
     Fed((StreamId, ConnectionSlot), FeedEvent),
+    Marked { stream: StreamId, slot: ConnectionSlot, subscription: u64, mark: Mark },
     Relayed(RelayEvent),
 }
 
@@ -32,7 +36,13 @@ pub(super) struct TrafficScheduler {
 impl TrafficScheduler {
     /// Cancel safe.
     pub(super) async fn next(&mut self, lines: &mut FeedConnections, relay: &mut Option<RelayEnd>) -> Traffic {
-        let fed = async { lines.next().await.map(|(id, event)| Traffic::Fed(id, event)) };
+        let fed = async {
+            let ((stream, slot), event) = lines.next().await?;
+            Some(match event {
+                SessionEvent::Feed(event) => Traffic::Fed((stream, slot), event),
+                SessionEvent::Marked { subscription, mark } => Traffic::Marked { stream, slot, subscription, mark },
+            })
+        };
         self.first(fed, receive(relay)).await
     }
 
@@ -59,7 +69,7 @@ impl TrafficScheduler {
                 message: StandbyMessage::Frames { frames, .. },
                 ..
             })) => LEAD_MAX.min(self.lead + frames.len()),
-            Traffic::Relayed(_) => self.lead,
+            Traffic::Marked { .. } | Traffic::Relayed(_) => self.lead,
         };
         traffic
     }

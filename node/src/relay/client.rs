@@ -75,7 +75,7 @@ async fn session(target: &RelayTarget, offers: &mpsc::Sender<SessionOffer>) -> R
     if offers.send(offer).await.is_err() {
         return Ok(WRITER_ENDED.to_owned());
     }
-    let outbound = tokio_stream::once(opening(target)).chain(from_writer.map(convert::standby_to_wire));
+    let outbound = tokio_stream::once(opening(target)).chain(from_writer.with_notes().map(convert::standby_to_wire));
     let mut inbound = client.relay(outbound).await?.into_inner();
     loop {
         let message = tokio::select! {
@@ -92,7 +92,7 @@ async fn session(target: &RelayTarget, offers: &mpsc::Sender<SessionOffer>) -> R
             return Ok(format!("message {number} from the owner is {}", super::UNKNOWN_KIND));
         };
         let weight = message.weight();
-        if to_writer.send(message, weight).await.is_err() {
+        if to_writer.send_any(message, weight).await.is_err() {
             return Ok(WRITER_ENDED.to_owned());
         }
     }

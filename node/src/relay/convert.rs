@@ -15,6 +15,7 @@ use crate::{
         ids::StreamId,
         relay::{OwnerMessage, StandbyMessage},
     },
+    queue::{Note, Queued},
     relay_session::StreamMessage,
 };
 
@@ -22,10 +23,14 @@ use crate::{
 /// this node allocate.
 const RESOLVED_MAX: u64 = 1_000_000;
 
-pub(super) fn standby_to_wire(
-    StreamMessage { stream, message }: StreamMessage<StandbyMessage>,
-) -> wire::StandbyMessage {
+pub(super) fn standby_to_wire(queued: Queued<StreamMessage<StandbyMessage>>) -> wire::StandbyMessage {
     use standby_message::Kind;
+    let StreamMessage { stream, message } = match queued {
+        Queued::Item(message) => message,
+        Queued::Note(Note { subject, body }) => {
+            return wire::StandbyMessage { stream: subject, kind: Some(Kind::Ledger(body)) };
+        }
+    };
     let kind = match message {
         StandbyMessage::Hello { incarnation } => Kind::Hello(StandbyHello { incarnation }),
         StandbyMessage::ReceivedThrough(number) => Kind::ReceivedThrough(number),
@@ -74,12 +79,13 @@ fn frames_from_wire(frames: Vec<RelayedFrame>) -> Vec<Frame> {
 }
 
 /// Decodes a standby's message. Returns `None` if it is malformed or of an unknown kind.
-pub(super) fn standby_from_wire(message: wire::StandbyMessage) -> Option<StreamMessage<StandbyMessage>> {
+pub(super) fn standby_from_wire(message: wire::StandbyMessage) -> Option<Queued<StreamMessage<StandbyMessage>>> {
     use standby_message::Kind;
     let stream = StreamId(message.stream);
     let message = match message.kind? {
         // Only valid as the first message, which the server has already consumed.
         Kind::Opening(_) => return None,
+        Kind::Ledger(body) => return Some(Queued::Note(Note { subject: stream.0, body })),
         Kind::Hello(hello) => StandbyMessage::Hello { incarnation: hello.incarnation },
         Kind::ReceivedThrough(number) => StandbyMessage::ReceivedThrough(number),
         Kind::AllSent(AllSent { asked_at_ms }) => StandbyMessage::AllSent { asked_at_ms },
@@ -101,11 +107,17 @@ pub(super) fn standby_from_wire(message: wire::StandbyMessage) -> Option<StreamM
             StandbyMessage::Digests { subscription, first_index, received_at_ns, fingerprints }
         }
     };
-    Some(StreamMessage { stream, message })
+    Some(Queued::Item(StreamMessage { stream, message }))
 }
 
-pub(super) fn owner_to_wire(StreamMessage { stream, message }: StreamMessage<OwnerMessage>) -> wire::OwnerMessage {
+pub(super) fn owner_to_wire(queued: Queued<StreamMessage<OwnerMessage>>) -> wire::OwnerMessage {
     use owner_message::Kind;
+    let StreamMessage { stream, message } = match queued {
+        Queued::Item(message) => message,
+        Queued::Note(Note { subject, body }) => {
+            return wire::OwnerMessage { stream: subject, number: 0, kind: Some(Kind::Ledger(body)) };
+        }
+    };
     let (number, kind) = match message {
         OwnerMessage::Welcome { next } => {
             let next = next.into_iter().map(|(subscription, index)| NextIndex { subscription, index }).collect();
@@ -183,11 +195,12 @@ fn ack_to_wire(ack: Ack, committed: Vec<PartitionOffset>) -> wire::Ack {
 }
 
 /// Decodes an owner's message. Returns `None` if it is malformed or of an unknown kind.
-pub(super) fn owner_from_wire(message: wire::OwnerMessage) -> Option<StreamMessage<OwnerMessage>> {
+pub(super) fn owner_from_wire(message: wire::OwnerMessage) -> Option<Queued<StreamMessage<OwnerMessage>>> {
     use owner_message::Kind;
     let (stream, number) = (StreamId(message.stream), message.number);
     let offsets = |list: Vec<PartitionOffset>| list.into_iter().map(|p| (p.partition, p.offset)).collect();
     let message = match message.kind? {
+        Kind::Ledger(body) => return Some(Queued::Note(Note { subject: stream.0, body })),
         Kind::Welcome(welcome) => {
             OwnerMessage::Welcome { next: welcome.next.into_iter().map(|n| (n.subscription, n.index)).collect() }
         }
@@ -223,7 +236,7 @@ pub(super) fn owner_from_wire(message: wire::OwnerMessage) -> Option<StreamMessa
             }),
         },
     };
-    Some(StreamMessage { stream, message })
+    Some(Queued::Item(StreamMessage { stream, message }))
 }
 
 fn unseen_from_wire(unseen: UnseenRecord) -> (RecordId, Fingerprint) {
@@ -289,11 +302,13 @@ mod tests {
         let frame = |received_at_ns| Frame { kind: FrameKind::Text, payload: "x".into(), received_at_ns };
         let frames: Vec<Frame> = [5, 5, 9, 5].map(frame).into();
         let message = StandbyMessage::Frames { subscription: 1, first_index: 1, frames: frames.clone() };
-        let wire = standby_to_wire(StreamMessage { stream: StreamId(3), message });
+        let wire = standby_to_wire(Queued::Item(StreamMessage { stream: StreamId(3), message }));
         let Some(standby_message::Kind::Frames(batch)) = &wire.kind else { panic!("{wire:?}") };
         assert_eq!(batch.frames.iter().map(|frame| frame.received_at_ns).collect::<Vec<_>>(), [5, 0, 9, 5]);
-        let Some(StreamMessage { stream: StreamId(3), message: StandbyMessage::Frames { frames: back, .. } }) =
-            standby_from_wire(wire)
+        let Some(Queued::Item(StreamMessage {
+            stream: StreamId(3),
+            message: StandbyMessage::Frames { frames: back, .. },
+        })) = standby_from_wire(wire)
         else {
             panic!("frames")
         };

@@ -13,6 +13,7 @@ use crate::{
         ids::StreamId,
         relay::{OwnerMessage, StandbyMessage},
     },
+    queue::{Note, Queued},
     relay_session::StreamMessage,
 };
 
@@ -70,13 +71,18 @@ fn bytes(hex: &str) -> Vec<u8> {
 #[test]
 fn relay_messages_match_their_golden_bytes() {
     let stream = StreamId(1);
-    let standbys = standbys()
-        .into_iter()
-        .map(|(name, message)| (name, standby_to_wire(StreamMessage { stream, message }).encode_to_vec(), true));
-    let owners = owners()
-        .into_iter()
-        .map(|(name, message)| (name, owner_to_wire(StreamMessage { stream, message }).encode_to_vec(), false));
-    let encoded: Vec<(&str, Vec<u8>, bool)> = standbys.chain(owners).collect();
+    let standbys = standbys().into_iter().map(|(name, message)| {
+        (name, standby_to_wire(Queued::Item(StreamMessage { stream, message })).encode_to_vec(), true)
+    });
+    let owners = owners().into_iter().map(|(name, message)| {
+        (name, owner_to_wire(Queued::Item(StreamMessage { stream, message })).encode_to_vec(), false)
+    });
+    let ledger = || Note { subject: stream.0, body: vec![1, 2].into() };
+    let ledgers = [
+        ("standby ledger", standby_to_wire(Queued::Note(ledger())).encode_to_vec(), true),
+        ("owner ledger", owner_to_wire(Queued::Note(ledger())).encode_to_vec(), false),
+    ];
+    let encoded: Vec<(&str, Vec<u8>, bool)> = standbys.chain(owners).chain(ledgers).collect();
     let text: String = encoded.iter().map(|(name, bytes, _)| format!("{name}: {}\n", hex(bytes))).collect();
     assert_eq!(text, GOLDEN, "\n{text}");
     for ((name, _, is_standbys), line) in encoded.iter().zip(GOLDEN.lines()) {

@@ -1,7 +1,8 @@
 //! The relay carries frames from standby to owner, and acks back. Each writer has one bidirectional gRPC stream for all
 //! its streams, and all writers share one connection from a standby to an owner.
 //!
-//! It transports `model::relay` values without interpreting them. Order is kept within a session; the two writers
+//! It transports `model::relay` values and the messages of the ledger without interpreting them.
+//! Order is kept within a session; the two writers
 //! resend what a broken session lost (using message numbers and next indices). Sessions for the wrong cluster, node or
 //! epoch are refused.
 

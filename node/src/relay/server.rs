@@ -137,7 +137,7 @@ impl RelayService for RelayServer {
             }
             Ok(())
         });
-        let outbound = from_writer.map(|message| Ok(convert::owner_to_wire(message)));
+        let outbound = from_writer.with_notes().map(|message| Ok(convert::owner_to_wire(message)));
         // The writer drops a session whose incoming side has ended; the error is then sent to the standby.
         Ok(Response::new(Box::pin(outbound.chain(ReceiverStream::new(refusal)))))
     }
@@ -178,7 +178,7 @@ async fn pump(
         let message = convert::standby_from_wire(message)
             .ok_or_else(|| Status::unimplemented(format!("a message from the standby is {}", super::UNKNOWN_KIND)))?;
         let weight = message.weight();
-        if to_writer.send(message, weight).await.is_err() {
+        if to_writer.send_any(message, weight).await.is_err() {
             return Ok("closed by this node's writer");
         }
     }

@@ -9,6 +9,8 @@ use crate::{
     model::{
         connector::{Connector, TargetState},
         ids::Epoch,
+        spec::ConnectorSpec,
+        subscription_names::SubscriptionNames,
     },
 };
 
@@ -21,17 +23,18 @@ enum FirstStart {
     Unseen,
 }
 
-#[derive(Debug)]
 struct ConnectorHistory {
     /// The connector as last seen.
     connector: Arc<Connector>,
     first_start: FirstStart,
     /// The revision at which its subscription messages were last seen to change; 0 for none.
     resubscribed: u64,
+    /// The revision at which the names in its subscription messages and URLs were last seen to change, and those names.
+    renamed: Option<(u64, Arc<SubscriptionNames>)>,
 }
 
 /// The history of each connector, by name.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct History(BTreeMap<String, ConnectorHistory>);
 
 impl History {
@@ -49,6 +52,11 @@ impl History {
             if known.connector.revision != connector.revision {
                 if !known.connector.config.subscribes_like(&connector.config) {
                     known.resubscribed = connector.revision;
+                }
+                if let Some(next) = names(connector)
+                    && names(&known.connector).as_ref() != Some(&next)
+                {
+                    known.renamed = Some((connector.revision, Arc::new(next)));
                 }
                 known.connector = Arc::clone(connector);
             }
@@ -85,6 +93,18 @@ impl History {
     pub(super) fn has_resubscribed(&self, connector: &str, revision: u64) -> bool {
         self.0.get(connector).is_some_and(|known| known.resubscribed > revision)
     }
+
+    /// Returns the names in the connector's subscription messages and URLs, if they have changed since this revision.
+    pub(super) fn changed_names(&self, connector: &str, revision: u64) -> Option<Arc<SubscriptionNames>> {
+        let (changed_at, names) = self.0.get(connector)?.renamed.as_ref()?;
+        (*changed_at > revision).then(|| Arc::clone(names))
+    }
+}
+
+/// Returns `None` for a connector that has no valid feed.
+fn names(connector: &Connector) -> Option<SubscriptionNames> {
+    let (spec, _) = ConnectorSpec::parse(&connector.name, &connector.config).ok()?;
+    Some(SubscriptionNames::of(&spec.feed))
 }
 
 impl ConnectorHistory {
@@ -92,7 +112,7 @@ impl ConnectorHistory {
         let Connector { created, reopened, target, .. } = **connector;
         let is_new = reopened == created && (target != TargetState::Running || created > epoch_at_start);
         let first_start = if is_new { FirstStart::NotYet } else { FirstStart::Unseen };
-        Self { connector: Arc::clone(connector), first_start, resubscribed: 0 }
+        Self { connector: Arc::clone(connector), first_start, resubscribed: 0, renamed: None }
     }
 }
 

@@ -232,13 +232,16 @@ impl RunningWriter {
         }
     }
 
-    /// Notifies an owner which of its streams use older subscription messages than their standby. Idempotent.
+    /// Notifies an owner which of its streams use older subscription messages or URLs than their standby, and which
+    /// names the newer ones have. Idempotent.
     pub(super) async fn announce_resubscriptions(&self, history: &History) {
         let (Role::Owner, WriterRunState::Writer { handle, .. }) = (self.spec.role, &self.run_state) else { return };
         for (name, spec) in &self.spec.streams {
-            if history.has_resubscribed(name, spec.revision)
-                && let Some(Stream::Runs { id, .. }) = self.streams.get(name)
-            {
+            let Some(Stream::Runs { id, .. }) = self.streams.get(name) else { continue };
+            if let Some(names) = history.changed_names(name, spec.revision) {
+                handle.announce_names(*id, names).await;
+            }
+            if history.has_resubscribed(name, spec.revision) {
                 handle.resubscribes(*id).await;
             }
         }

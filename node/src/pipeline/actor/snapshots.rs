@@ -47,8 +47,20 @@ struct Fetch {
     further: Vec<Frame>,
     last_snapshot_at: Instant,
     own: Vec<(u64, Vec<Frame>)>,
+    /// Released after `own`. It includes the marks of the own connection, which thus still follow their frames.
     others: Vec<Traffic>,
     bytes: usize,
+}
+
+impl Fetch {
+    /// Returns the number of events in `others` that came from this connection.
+    fn others_from(&self, wanted: ConnectionSlot) -> u64 {
+        let is_from_slot = |traffic: &&Traffic| match traffic {
+            Traffic::Fed((_, slot), _) | Traffic::Marked { slot, .. } => *slot == wanted,
+            Traffic::Relayed(_) => false,
+        };
+        self.others.iter().filter(is_from_slot).count() as u64
+    }
 }
 
 impl SnapshotFetches {
@@ -64,16 +76,17 @@ impl SnapshotFetches {
     /// Counts the withheld events of a stream as waiting, so that its connections are not taken for silent.
     pub(super) fn with_withheld(&self, stream: StreamId, mut connection: ConnectionSnapshot) -> ConnectionSnapshot {
         if let Some(fetch) = self.running.as_ref().filter(|fetch| fetch.stream == stream) {
-            connection.waiting += fetch.own.len() as u64;
-            let of_secondary = fetch.others.iter().filter(|it| matches!(it, Traffic::Fed(..))).count();
-            connection.stand_in.iter_mut().for_each(|secondary| secondary.waiting += of_secondary as u64);
+            connection.waiting += fetch.own.len() as u64 + fetch.others_from(ConnectionSlot::Primary);
+            if let Some(secondary) = &mut connection.stand_in {
+                secondary.waiting += fetch.others_from(ConnectionSlot::LocalSecondary);
+            }
         }
         connection
     }
 
     /// Drops the withheld messages of a relay session that the writer has ended.
     pub(super) fn forget_relayed(&mut self) {
-        self.running.iter_mut().for_each(|fetch| fetch.others.retain(|it| matches!(it, Traffic::Fed(..))));
+        self.running.iter_mut().for_each(|fetch| fetch.others.retain(|it| !matches!(it, Traffic::Relayed(_))));
     }
 }
 
@@ -96,6 +109,12 @@ impl WriterActor {
             }
             Traffic::Relayed(RelayEvent::FromStandby(ref relayed)) if relayed.stream == fetch.stream => {
                 fetch.others.push(traffic)
+            }
+            Traffic::Marked { stream, .. } | Traffic::Relayed(RelayEvent::Ledger(stream, _)) => {
+                if stream != fetch.stream {
+                    return Some(traffic);
+                }
+                fetch.others.push(traffic);
             }
             Traffic::Fed((stream, _), _) if stream != fetch.stream => return Some(traffic),
             Traffic::Relayed(RelayEvent::FromStandby(_) | RelayEvent::Writable) => return Some(traffic),
@@ -200,7 +219,7 @@ impl WriterActor {
         }
         for traffic in others {
             // One of the messages may make the writer end the relay session.
-            if self.relay.is_some() || matches!(traffic, Traffic::Fed(..)) {
+            if self.relay.is_some() || !matches!(traffic, Traffic::Relayed(_)) {
                 self.deliver(traffic);
             }
         }

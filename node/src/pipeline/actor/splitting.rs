@@ -23,9 +23,9 @@ impl WriterActor {
 
     /// Moves a stream to `new`, which has not run yet.
     pub(super) fn split_off(&mut self, stream: StreamId, new: &mut Self) {
-        // The stream's times count from this instant.
+        // The stream's times, and those of its connections' marks, count from this instant.
         new.started_at = self.started_at;
-        new.writer = self.writer.split_off(stream, self.now());
+        new.writer = self.writer.split_off(stream, self.now()).with_marks();
         new.members = self.members.split_off(stream);
         new.lines = self.lines.split_off(stream);
         new.spilled = self.spilled.split_off(stream);

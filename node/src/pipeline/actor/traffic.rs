@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use futures_util::FutureExt;
 use twinfeed_dedup::ToStandby;
-use twinfeed_writer::{AssignedRole, Input};
+use twinfeed_writer::{AssignedRole, Fact, Input};
 
 use super::WriterActor;
 use crate::{
@@ -66,6 +66,17 @@ impl WriterActor {
                     self.relay_by(self.pace.frames_at(Instant::now()));
                 }
             }
+            Traffic::Marked { stream, subscription, mark, .. } => {
+                self.members.touched(stream);
+                self.learn(Fact::Marked { stream, subscription, mark });
+                if matches!(self.members.role, AssignedRole::Standby { .. }) {
+                    self.relay_by(self.pace.frames_at(Instant::now()));
+                }
+            }
+            Traffic::Relayed(RelayEvent::Ledger(stream, body)) => {
+                self.members.touched(stream);
+                self.learn(Fact::Relayed { stream, body });
+            }
             Traffic::Relayed(RelayEvent::FromStandby(StreamMessage { stream, message })) => {
                 if brings_frames(&message) {
                     self.members.touched(stream);
@@ -88,16 +99,18 @@ impl WriterActor {
             }
             // Send the held message now, or `Writable` would fire on every iteration until it is sent.
             Traffic::Relayed(RelayEvent::Writable) => self.relay_send_at = None,
-            Traffic::Relayed(RelayEvent::Ended) => {
-                let stood = matches!(self.relay.take(), Some(RelayEnd::Owner { stood: true, .. }));
-                self.step(Input::RelayEnded);
-                if let AssignedRole::Standby { epoch } = self.members.role
-                    && stood
-                    && faults::bug(Bug::SelfPromotion)
-                {
-                    self.step(Input::Assume(AssignedRole::Owner { epoch }));
-                }
-            }
+            Traffic::Relayed(RelayEvent::Ended) => self.relay_ended(),
+        }
+    }
+
+    fn relay_ended(&mut self) {
+        let stood = matches!(self.relay.take(), Some(RelayEnd::Owner { stood: true, .. }));
+        self.step(Input::RelayEnded);
+        if let AssignedRole::Standby { epoch } = self.members.role
+            && stood
+            && faults::bug(Bug::SelfPromotion)
+        {
+            self.step(Input::Assume(AssignedRole::Owner { epoch }));
         }
     }
 

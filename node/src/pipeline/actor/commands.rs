@@ -1,0 +1,115 @@
+//! Carries out the commands of a writer's handle: changes of its role, its streams and their options.
+
+use std::time::Instant;
+
+use twinfeed_writer::{AssignedRole, Fact, Input};
+
+use super::{DRAIN_MAX, WriterActor};
+use crate::{
+    model::{ids::StreamId, subscription_names::SubscriptionNames},
+    pipeline::{connections::ConnectionSlot, handle::WriterCommand, options::StreamSetup, warm_up::WarmUp},
+};
+
+impl WriterActor {
+    pub(super) fn handle_command(&mut self, command: WriterCommand) {
+        self.cancel_snapshot_fetch();
+        match command {
+            WriterCommand::Assume(role) => {
+                self.members.role = role;
+                self.relay_send_at = None;
+                self.adjust_pace();
+                self.step(Input::Assume(role));
+                self.stage_changed();
+            }
+            WriterCommand::Join(stream) => {
+                if let Some(stream) = self.members.arrives(*stream) {
+                    self.join(stream);
+                }
+            }
+            WriterCommand::Resumes { stream, since_ms } => {
+                if self.members.resumes(stream, since_ms) {
+                    self.step(Input::Resumes { stream, since_ms });
+                }
+            }
+            WriterCommand::Resubscribes(stream) => self.step(Input::Resubscribes(stream)),
+            WriterCommand::NextNames(stream, names) => {
+                if self.learn_added_names(stream, &names) {
+                    self.step(Input::Resubscribes(stream));
+                }
+            }
+            WriterCommand::Configure(stream) => self.configure(*stream),
+            WriterCommand::Convert(stream) => self.convert(*stream),
+            WriterCommand::Leave(stream) => {
+                self.lines.disconnect(stream);
+                if self.members.leaves(stream, Instant::now() + DRAIN_MAX) {
+                    self.step(Input::Leave { stream, at_once: false });
+                }
+            }
+            WriterCommand::Discard(stream) => {
+                self.members.leaves(stream, Instant::now());
+                self.step(Input::Leave { stream, at_once: true });
+            }
+            WriterCommand::Hold { stream, settled } => self.hold(stream, settled),
+            WriterCommand::SplitOff { stream, mut new, reply } => {
+                self.split_off(stream, &mut new);
+                drop(reply.send(new));
+            }
+            WriterCommand::Reach(kafka) => {
+                self.members.reach(&kafka);
+                self.options.kafka = *kafka;
+                self.is_producer_outdated = true;
+                if self.warm.clients.is_some() {
+                    self.warm = WarmUp::begin(&self.options);
+                }
+            }
+        }
+    }
+
+    pub(super) fn join(&mut self, stream: StreamSetup) {
+        let (id, settings) = (stream.settings.stream, stream.settings.clone());
+        self.members.joined(stream);
+        self.connect(id, ConnectionSlot::Primary);
+        self.step(Input::Join(Box::new(settings)));
+        self.spilled.joined(id).into_iter().for_each(|found| self.step(found));
+        self.members.publish_one(id, &self.writer);
+        self.update_warm_targets();
+    }
+
+    pub(super) fn connect(&mut self, stream: StreamId, slot: ConnectionSlot) {
+        if let Some(session) = self.members.session((stream, slot), &self.options.kafka) {
+            self.lines.connect((stream, slot), session, self.started_at);
+        }
+    }
+
+    fn configure(&mut self, stream: StreamSetup) {
+        let Some(stream) = self.members.reconfigured(stream) else { return };
+        let (id, settings) = (stream.settings.stream, stream.settings.clone());
+        if matches!(self.members.role, AssignedRole::Owner { .. }) {
+            self.learn_added_names(id, &SubscriptionNames::of(&stream.feed.spec));
+        }
+        self.members.joined(stream);
+        self.connect(id, ConnectionSlot::Primary);
+        self.step(Input::Configure(Box::new(settings)));
+        self.members.publish_one(id, &self.writer);
+    }
+
+    /// Tells the writer which of the `next` names the stream's present subscription lacks. Returns false if none.
+    fn learn_added_names(&mut self, stream: StreamId, next: &SubscriptionNames) -> bool {
+        let Some((_, present)) = self.members.feed(stream) else { return false };
+        let names = next.added_since(&SubscriptionNames::of(&present.spec));
+        if names.is_empty() {
+            return false;
+        }
+        self.learn(Fact::NamesAdded { stream, names });
+        true
+    }
+
+    fn convert(&mut self, stream: StreamSetup) {
+        let Some(stream) = self.members.reconfigured(stream) else { return };
+        let (id, revision, feeds) = (stream.settings.stream, stream.settings.revision, stream.settings.feeds);
+        self.members.joined(stream);
+        self.step(Input::Feeds { stream: id, feeds });
+        self.step(Input::Revise { stream: id, revision });
+        self.members.publish_one(id, &self.writer);
+    }
+}
