@@ -113,7 +113,9 @@ function segment(period, fromMs, lengthMs) {
   const percent = (atMs) => (Math.max(0, atMs - fromMs) / lengthMs) * 100;
   const width = Math.max(percent(period.to_ms) - percent(period.from_ms), isGap(period) ? GAP_WIDTH_MIN : 0);
   const rect = document.createElementNS(SVG, "rect");
-  const attributes = { class: period.state, x: `${Math.min(percent(period.from_ms), 100 - width)}%`, width: `${width}%`, height: "100%" };
+  // Gaps are taller, for those who do not see their colour.
+  const vertical = isGap(period) ? { y: "0", height: "100%" } : { y: "25%", height: "50%" };
+  const attributes = { class: period.state, x: `${Math.min(percent(period.from_ms), 100 - width)}%`, width: `${width}%`, ...vertical };
   for (const [key, value] of Object.entries(attributes)) rect.setAttribute(key, value);
   const title = document.createElementNS(SVG, "title");
   title.textContent = `${period.state} from ${new Date(period.from_ms).toISOString()} to ${new Date(period.to_ms).toISOString()}`;
