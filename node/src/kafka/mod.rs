@@ -40,8 +40,8 @@ pub use producer::{Batch, Committed, FencedProducer, InitCause, InitPermit, Init
 pub(crate) use producer::{Ledgers, StreamLedger};
 pub use properties::check_property;
 pub use record::OutRecord;
+pub(crate) use tail::{HistoryScope, TimedTail, read_history};
 pub use tail::{Tail, TailReader, TailRecord};
-pub(crate) use tail::{TimedTail, read_history};
 pub use tokens::{OAuthToken, TokenSource};
 pub use topic::{TopicInfo, ensure_topics, existing_topics};
 pub(crate) use topic::{check_keyless, ensure_any_topics};

@@ -2,6 +2,7 @@
 //! here blocks.
 
 use std::{
+    collections::BTreeMap,
     ops::Range,
     time::{Duration, Instant},
 };
@@ -30,6 +31,9 @@ use crate::{
 /// Interval at which a read that waits for Kafka checks whether it has been cancelled.
 const POLL_SLICE: Duration = Duration::from_millis(100);
 
+/// Timeout for finding an offset by time. Without it, a search only takes longer.
+const TIME_LOOKUP_MAX: Duration = Duration::from_secs(5);
+
 /// What a stream's topics say about its completeness.
 pub(crate) struct StreamHistory {
     pub(crate) partitions: Vec<PartitionHistory>,
@@ -37,30 +41,48 @@ pub(crate) struct StreamHistory {
     pub(crate) is_compacted: bool,
 }
 
-/// Searches every partition that the stream may have written to. It fails unless all are searched before the deadline.
+/// Where to search for a stream's records.
+pub(crate) struct HistoryScope<'a> {
+    /// The stream and its topics.
+    pub(crate) target: Target,
+    /// Takes a topic, a partition and the topic's partition count, and returns whether the stream writes there.
+    pub(crate) is_written: &'a dyn Fn(&str, i32, i32) -> bool,
+    /// The start of the period in question, in Unix milliseconds.
+    pub(crate) since_ms: u64,
+    /// Records with an earlier timestamp need not be searched. In a shared topic, they would all have to be read.
+    pub(crate) timestamp_ms_min: Option<u64>,
+}
+
+/// Searches the partitions of a stream. It fails unless all are searched before the deadline.
 pub(crate) fn read_history(
     options: &Options,
-    target: &Target,
-    since_ms: u64,
+    scope: &HistoryScope<'_>,
     deadline: Instant,
     cancel: &CancellationToken,
 ) -> Result<StreamHistory, Error> {
+    let target = &scope.target;
     let client = MetadataClient::create(options.connection(), options.for_reader())?;
     let lookup_deadline = deadline.min(Instant::now() + Duration::from_millis(options.read_ms_max));
     let mut targets = options.lookup()?.stream_partitions(std::slice::from_ref(target), lookup_deadline);
-    let partitions = partitions_of(&targets.pop().ok_or(Error::Closed)??);
+    let mut partitions = partitions_of(&targets.pop().ok_or(Error::Closed)??);
+    // They are sorted, so each topic's last partition gives its count.
+    let counts: BTreeMap<String, i32> = partitions.iter().map(|it| (it.topic.clone(), it.number + 1)).collect();
+    partitions.retain(|it| (scope.is_written)(&it.topic, it.number, counts[&it.topic]));
     let starts = client.offsets(&partitions, Offset::Beginning, lookup_deadline);
     let ends = client.offsets(&partitions, Offset::End, lookup_deadline);
     let reader =
         HistoryReader { client, cluster: cluster_tag(&options.cluster), stream: target.stream, deadline, cancel };
     let mut histories = Vec::new();
     for (partition, (start, end)) in partitions.iter().zip(starts.into_iter().zip(ends)) {
-        let offsets = match start.and_then(|start| Ok(start..end?)) {
+        let mut offsets = match start.and_then(|start| Ok(start..end?)) {
             Err(Error::TopicMissing { .. }) => continue,
             offsets => offsets?,
         };
+        if let Some(first) = scope.timestamp_ms_min.and_then(|at_ms| reader.first_offset_at(partition, at_ms)) {
+            offsets.start = first.clamp(offsets.start, offsets.end.max(offsets.start));
+        }
         let mut read = |range, records_max| reader.read(partition, range, records_max);
-        histories.push(search(&partition.topic, partition.number, offsets, since_ms, &mut read)?);
+        histories.push(search(&partition.topic, partition.number, offsets, scope.since_ms, &mut read)?);
     }
     let mut topics: Vec<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
     topics.dedup();
@@ -78,6 +100,22 @@ struct HistoryReader<'a> {
 }
 
 impl HistoryReader<'_> {
+    /// Returns an offset before which all timestamps are earlier than `at_ms`, or `None` if Kafka does not say.
+    fn first_offset_at(&self, partition: &KafkaPartition, at_ms: u64) -> Option<i64> {
+        let mut asked = TopicPartitionList::new();
+        let time = Offset::Offset(i64::try_from(at_ms).ok()?);
+        asked.add_partition_offset(&partition.topic, partition.number, time).ok()?;
+        let timeout = time_left(self.deadline).min(TIME_LOOKUP_MAX);
+        let response = self.client.consumer().offsets_for_times(asked, timeout).ok()?;
+        let found = response.find_partition(&partition.topic, partition.number)?;
+        found.error().ok()?;
+        match found.offset() {
+            Offset::Offset(offset) => Some(offset),
+            Offset::End => Some(i64::MAX),
+            _ => None,
+        }
+    }
+
     /// Returns the stream's first committed records in a range of offsets, at most `records_max`.
     fn read(
         &self,

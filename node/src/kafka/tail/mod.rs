@@ -10,5 +10,5 @@ mod reading;
 
 pub(crate) use found::TimedTail;
 pub use found::{Tail, TailRecord};
-pub(crate) use history::read_history;
+pub(crate) use history::{HistoryScope, read_history};
 pub use reader::TailReader;
