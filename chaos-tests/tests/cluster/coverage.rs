@@ -81,7 +81,7 @@ fn start_node() -> Cluster {
 }
 
 fn start_stream(cluster: &Cluster, topic: &str, keys: &[(&'static str, &str)]) -> Feed {
-    let options = FeedOptions { rate: Some(100), ..FeedOptions::default() };
+    let options = FeedOptions { rate: Some(100), subscribers: 1, ..FeedOptions::default() };
     let feed = Feed::start(cluster.dir(), Ipv4Addr::LOCALHOST.into(), &options).unwrap();
     let mut config = vec![
         ("websocket.url", feed.url("a")),
