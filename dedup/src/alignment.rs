@@ -16,7 +16,7 @@ const CLEAN_CUTS_MIN: u32 = 64;
 /// Minimum length of a run that is equal position by position. The caller must also check that it lasts long enough.
 pub(crate) const EQUAL_FRAMES_MIN: usize = 8;
 /// Minimum number and share of messages that only one side has. Fewer would not prevent a constant offset.
-const LACKING_MIN: usize = 4;
+pub(crate) const LACKING_MIN: usize = 4;
 const LACKING_ONE_IN: usize = 64;
 /// A side omits messages if the other has at least this many times more unmatched ones. If the numbers are closer, the
 /// two sides carry different bytes instead.

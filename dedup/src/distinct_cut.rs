@@ -1,9 +1,10 @@
-//! Alignment of two subscriptions that deliver the same distinct messages in different orders.
+//! Alignment of two subscriptions that deliver distinct messages in different orders.
 //!
 //! Connections agree on the order within a channel, and often not between channels. Some message then crosses every
 //! position, so there is no clean cut. None is needed if payloads do not repeat: a frame is a copy if its bytes are equal.
 
 use std::collections::HashSet;
+use std::ops::Range;
 
 use crate::Fingerprint;
 use crate::alignment::{CleanCut, EQUAL_FRAMES_MIN, common};
@@ -11,35 +12,69 @@ use crate::evidence::FrameSample;
 use crate::fingerprint::BuildFoldingHasher;
 use crate::ledger::SKEW_MS;
 
-/// At most one frame in this many may be a repeat or lack a copy, as a heartbeat does.
-const UNMATCHED_ONE_IN: usize = 8;
+/// Of the frames that both subscriptions have, at most one in this many may be a repeat, as an equal heartbeat is.
+const REPEATS_ONE_IN: usize = 8;
 
-/// Returns the positions from which the joining subscription and the reference are merged frame by frame. The joining
-/// subscription's earlier frames have all had time to arrive on the reference.
+type Fingerprints = HashSet<Fingerprint, BuildFoldingHasher>;
+
+/// The common part of two subscriptions whose orders differ.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DistinctCut {
+    /// The positions at which the comparison begins.
+    pub(crate) first: CleanCut,
+    /// The frames before these positions have had time to arrive on the other subscription.
+    pub(crate) settled: CleanCut,
+    /// No earlier frame of the reference can be the copy of a joining frame that is not settled.
+    pub(crate) open_from: usize,
+    /// The number of settled messages that the joining subscription lacks, and that the reference lacks.
+    pub(crate) leaves_out: [usize; 2],
+}
+
+/// Compares the subscriptions over a period that leaves the assumed skew at either end. Returns `None` if they have too
+/// few distinct messages in common, or deliver them in the same order, which the other methods judge more strictly.
 ///
-/// The subscriptions must have nearly all messages in common, over a period that leaves the assumed skew at either end.
-pub(crate) fn cut_of_distinct(joiner: &[FrameSample], reference: &[FrameSample], span_ms: u64) -> Option<CleanCut> {
+/// `are_comparable` tells whether two equal frames arrived while both subscriptions had all their channels.
+pub(crate) fn cut_of_distinct(
+    joiner: &[FrameSample],
+    reference: &[FrameSample],
+    are_comparable: impl Fn(&FrameSample, &FrameSample) -> bool,
+) -> Option<DistinctCut> {
     let [of_joiner, of_reference]: [Vec<Fingerprint>; 2] =
         [joiner, reference].map(|list| list.iter().map(|sample| sample.fingerprint).collect());
     let mut anchors = common(&of_joiner, &of_reference);
-    anchors.retain(|anchor| joiner[anchor.joiner].at_ms.abs_diff(reference[anchor.ring].at_ms) <= span_ms);
+    anchors.retain(|anchor| are_comparable(&joiner[anchor.joiner], &reference[anchor.ring]));
     let (first, last) = (*anchors.first()?, *anchors.last()?);
-    let matched: HashSet<Fingerprint, BuildFoldingHasher> =
-        anchors.iter().map(|anchor| of_joiner[anchor.joiner]).collect();
+    let distinct: Fingerprints = anchors.iter().map(|anchor| of_joiner[anchor.joiner]).collect();
 
-    // Returns the end of the middle part of a list, if enough of that part is matched.
-    let middle_end = |list: &[FrameSample], first: usize, last: usize| {
-        let start = list.partition_point(|sample| sample.at_ms < list[first].at_ms + SKEW_MS);
-        let end = list.partition_point(|sample| sample.at_ms + SKEW_MS <= list[last].at_ms);
-        let middle = list.get(start..end)?;
-        let copies = middle.iter().filter(|sample| matched.contains(&sample.fingerprint)).count();
-        let lasts = middle.last()?.at_ms >= middle.first()?.at_ms + SKEW_MS;
-        (lasts && copies >= EQUAL_FRAMES_MIN && (middle.len() - copies) * UNMATCHED_ONE_IN <= middle.len())
-            .then_some(end)
+    let middle = middle_of(joiner, first.joiner, last.joiner)?;
+    let in_middle: Vec<&CleanCut> = anchors.iter().filter(|anchor| middle.contains(&anchor.joiner)).collect();
+    if in_middle.len() < EQUAL_FRAMES_MIN || in_middle.is_sorted_by_key(|anchor| anchor.ring) {
+        return None;
+    }
+    let reference_middle = middle_of(reference, first.ring, last.ring)?;
+    let count_missing = |list: &[Fingerprint], other: &[Fingerprint]| {
+        let other: Fingerprints = other.iter().copied().collect();
+        let shared = list.iter().filter(|fingerprint| other.contains(fingerprint)).count();
+        let repeats = shared - list.iter().filter(|fingerprint| distinct.contains(fingerprint)).count();
+        (repeats * REPEATS_ONE_IN <= shared).then_some(list.len() - shared)
     };
-    let joiner_cut = middle_end(joiner, first.joiner, last.joiner)?;
-    middle_end(reference, first.ring, last.ring)?;
-    let later = anchors.iter().filter(|anchor| anchor.joiner >= joiner_cut).map(|anchor| anchor.ring).min()?;
-    let settled = reference.partition_point(|sample| sample.at_ms + 2 * SKEW_MS <= reference[later].at_ms);
-    Some(CleanCut { joiner: joiner_cut, ring: settled.max(first.ring).min(later) })
+    let joiner_lacks = count_missing(&of_reference[reference_middle.clone()], &of_joiner)?;
+    let reference_lacks = count_missing(&of_joiner[middle.clone()], &of_reference)?;
+
+    let later = anchors.iter().filter(|anchor| anchor.joiner >= middle.end).map(|anchor| anchor.ring).min()?;
+    let open_from = reference.partition_point(|sample| sample.at_ms + 2 * SKEW_MS <= reference[later].at_ms);
+    Some(DistinctCut {
+        first: CleanCut { joiner: middle.start, ring: reference_middle.start },
+        settled: CleanCut { joiner: middle.end, ring: reference_middle.end },
+        open_from: open_from.max(first.ring).min(later),
+        leaves_out: [joiner_lacks, reference_lacks],
+    })
+}
+
+/// Returns the frames that are at least the skew away from the first and the last common one, if they last that long.
+fn middle_of(list: &[FrameSample], first: usize, last: usize) -> Option<Range<usize>> {
+    let start = list.partition_point(|sample| sample.at_ms < list[first].at_ms + SKEW_MS);
+    let end = list.partition_point(|sample| sample.at_ms + SKEW_MS <= list[last].at_ms);
+    let middle = list.get(start..end)?;
+    (middle.last()?.at_ms >= middle.first()?.at_ms + SKEW_MS).then_some(start..end)
 }

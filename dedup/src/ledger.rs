@@ -84,8 +84,11 @@ pub(crate) struct Ledger {
     claims: Vec<Claim>,
     /// Every earlier message has a record or lies in a reported gap. `None` until the stream has begun.
     through_ms: Option<u64>,
-    /// How far the gap after `through_ms` has been reported.
+    /// When the stream began, if it did under this owner. No gap begins earlier.
+    start_ms: u64,
+    /// How far the gap after `through_ms` has been reported, and the last sequence that was assigned by then.
     reported_ms: Option<u64>,
+    reported_sequence: u64,
     /// No claim can continue the complete period.
     is_interrupted: bool,
     /// Values of `through_ms`, each with the sequence that must be committed for it to hold in the topic.
@@ -147,6 +150,9 @@ impl Ledger {
     /// Notes that the subscription continues the topic without a gap, whenever it subscribed: it begins the stream,
     /// resumes from a cursor, or had that claim under the former owner.
     pub(crate) fn link(&mut self, id: SubscriptionId, now_ms: u64) {
+        if !self.has_begun() {
+            self.start_ms = now_ms;
+        }
         let reported_ms = self.reported_ms.map(|to_ms| to_ms.min(now_ms));
         self.close_report();
         self.through_ms = self.through_ms.max(reported_ms).or(Some(now_ms));
@@ -174,11 +180,11 @@ impl Ledger {
         }
     }
 
-    /// Notes that a frame that arrived at this time is not in the topic. Only another subscription can account for it.
-    pub(crate) fn discarded(&mut self, id: SubscriptionId, at_ms: u64) {
+    /// Notes that a message from before this time is not in the topic. Only another subscription can account for it.
+    pub(crate) fn discarded(&mut self, id: SubscriptionId, before_ms: u64) {
         let is_ignored = self.has(LedgerBug::DiscardKeepsClaim);
         if let Some(claim) = self.claim_mut(id).filter(|_| !is_ignored) {
-            claim.discarded_until_ms = claim.discarded_until_ms.max(at_ms + SKEW_MS);
+            claim.discarded_until_ms = claim.discarded_until_ms.max(before_ms);
         }
     }
 
@@ -216,7 +222,8 @@ impl Ledger {
     }
 
     /// Moves the end of the complete period back.
-    pub(crate) fn retract(&mut self, to_ms: u64) {
+    fn retract(&mut self, to_ms: u64) {
+        let to_ms = to_ms.max(self.start_ms);
         if self.through_ms.is_some_and(|through_ms| through_ms > to_ms) {
             self.through_ms = Some(to_ms);
             self.close_report();
@@ -225,11 +232,19 @@ impl Ledger {
         }
     }
 
-    /// Notes that a subscription may have taken effect only now, later than its allowance. The gap before it is extended.
-    pub(crate) fn begins_late(&mut self, id: SubscriptionId, position: Position) {
-        let Some(claim) = self.claim_mut(id).filter(|claim| claim.from_ms() < position.now_ms) else { return };
+    /// Ends the complete period at this time at the latest, whatever has been proven beyond it.
+    pub(crate) fn break_at(&mut self, at_ms: u64) {
+        for claim in &mut self.claims {
+            claim.through_ms = claim.through_ms.min(at_ms);
+        }
+        self.retract(at_ms);
+    }
+
+    /// Notes that a subscription may have taken effect only at this time, after its allowance. The gap before it is extended.
+    pub(crate) fn begins_late(&mut self, id: SubscriptionId, at_ms: u64, position: Position) {
+        let Some(claim) = self.claim_mut(id).filter(|claim| claim.from_ms() < at_ms) else { return };
         let from_ms = claim.from_ms();
-        claim.effective_ms = position.now_ms;
+        claim.effective_ms = at_ms;
         self.retract(from_ms);
         self.update(position);
     }
@@ -256,16 +271,22 @@ impl Ledger {
             through_ms = from_ms;
         }
         self.through_ms = Some(through_ms);
-        // Report the rest of an open gap as soon as its end is known.
-        let followers = self.claims.iter().filter(|claim| claim.follows_report && claim.may_grow());
-        if let Some((from_ms, id)) =
-            followers.map(|claim| (claim.from_ms(), claim.id)).min().filter(|(ms, _)| *ms < u64::MAX)
-        {
-            self.report(from_ms, Some(id), position.assigned);
-        }
+        self.report_rest(position);
         if through_ms > before_ms {
             self.uncommitted.pop_back_if(|(sequence, _)| *sequence == position.assigned);
             self.uncommitted.push_back((position.assigned, through_ms));
+        }
+    }
+
+    /// Reports the rest of an open gap as soon as its end is known. Until then, extends it while records are written.
+    fn report_rest(&mut self, position: Position) {
+        let followers = self.claims.iter().filter(|claim| claim.follows_report && claim.may_grow());
+        let Some((from_ms, id)) = followers.map(|claim| (claim.from_ms(), claim.id)).min() else { return };
+        let is_overdue = self.reported_ms.is_some_and(|reported_ms| reported_ms + ALLOWANCE_MS <= position.now_ms);
+        if from_ms < u64::MAX {
+            self.report(from_ms, Some(id), position.assigned);
+        } else if is_overdue && position.assigned > self.reported_sequence {
+            self.report(position.now_ms, Some(id), position.assigned);
         }
     }
 
@@ -299,7 +320,7 @@ impl Ledger {
         if (to_ms > from_ms || self.reported_ms.is_none()) && !self.has(LedgerBug::NoGaps) {
             self.gaps.push(Gap { from_ms, to_ms, after_sequence, subscription });
         }
-        self.reported_ms = Some(to_ms);
+        (self.reported_ms, self.reported_sequence) = (Some(to_ms), after_sequence);
     }
 
     /// Forgets what has been reported, because the complete period has moved.

@@ -222,7 +222,11 @@ impl<P> Merge<P> {
         if frame.index > member.next_index && side == Side::Standby {
             return Observed::Ignored(Ignored::Hole);
         }
+        let is_presumed_start = !member.has_marks && member.next_index == 1;
         member.receive(frame.index, frame.fingerprint, now_ms);
+        if is_presumed_start {
+            self.ledger.delivers_live_data(frame.subscription, now_ms);
+        }
         self.counts.received[side.index()] += 1;
         let observed = self.process(side, frame, now_ms);
         self.settle();
@@ -400,7 +404,7 @@ impl<P> Merge<P> {
         self.members[side.index()] = Some(member);
         self.open_claim(side);
         if self.doubt_until_ms > 0 {
-            self.ledger.discarded(id, self.doubt_until_ms);
+            self.end_claim(side, id, self.doubt_until_ms);
         }
         if is_first {
             self.first = Some(id);

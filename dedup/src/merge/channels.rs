@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::Merge;
 use super::joins::{Alignment, ReferenceComparison, ReferenceSource};
-use crate::alignment::{CleanCut, EQUAL_FRAMES_MIN, LackingCut, find_cut_of_lacking};
+use crate::alignment::{CleanCut, EQUAL_FRAMES_MIN, LACKING_MIN, LackingCut, find_cut_of_lacking};
 use crate::distinct_cut::cut_of_distinct;
 use crate::evidence::{FrameSample, RUN_MS_MIN};
 use crate::fingerprint::BuildFoldingHasher;
@@ -22,16 +22,35 @@ type Fingerprints = HashSet<Fingerprint, BuildFoldingHasher>;
 impl<P> Merge<P> {
     /// Aligns subscriptions that have no clean cut: one lacks a channel, or they deliver their channels in different orders.
     pub(super) fn find_unordered_cut(&mut self, side: Side) -> Option<Alignment> {
-        self.find_lacking_cut(side).or_else(|| {
-            let with = self.compare_with(side, ReferenceSource::Other)?;
-            let cut = cut_of_distinct(&with.joiner, &with.reference, self.options.span_ms)?;
-            // Equal bytes are proof enough here, so every entry that the earlier frames do not match stays open.
-            let earlier: Fingerprints = with.joiner[..cut.joiner].iter().map(|sample| sample.fingerprint).collect();
-            let mut alignment = with.at(CleanCut { ring: with.reference.len(), ..cut });
-            let open = with.frames().skip(cut.ring).filter(|past| !earlier.contains(&past.fingerprint));
-            alignment.open.extend(open.map(|past| past.ordinal));
-            Some(alignment)
-        })
+        self.find_lacking_cut(side).or_else(|| self.find_distinct_cut(side))
+    }
+
+    fn find_distinct_cut(&self, side: Side) -> Option<Alignment> {
+        let with = self.compare_with(side, ReferenceSource::Other)?;
+        let is_subscribing = |at_ms: u64| self.members.iter().flatten().any(|member| member.is_subscribing(at_ms));
+        let found = cut_of_distinct(&with.joiner, &with.reference, |joining, past| {
+            joining.at_ms.abs_diff(past.at_ms) <= self.options.span_ms
+                && !joining.may_share_preamble(past)
+                && !is_subscribing(joining.at_ms.min(past.at_ms))
+        })?;
+        // Equal bytes are proof enough here, so every entry that the settled frames do not match stays open.
+        let settled: Fingerprints = with.joiner[..found.settled.joiner].iter().map(|it| it.fingerprint).collect();
+        let mut alignment = with.at(CleanCut { ring: with.reference.len(), ..found.settled });
+        let open = with.frames().skip(found.open_from).filter(|past| !settled.contains(&past.fingerprint));
+        alignment.open.extend(open.map(|past| past.ordinal));
+
+        // Each connection may have control messages of its own, about as many as the other.
+        let [joiner_lacks, reference_lacks] = found.leaves_out;
+        let lasts_ms = with.joiner[found.settled.joiner - 1].at_ms - with.joiner[found.first.joiner].at_ms;
+        if joiner_lacks.abs_diff(reference_lacks) <= 1 && joiner_lacks as u64 <= lasts_ms / 1_000 + 1 {
+            return Some(alignment);
+        }
+        if joiner_lacks.max(reference_lacks) < LACKING_MIN {
+            return None;
+        }
+        let lacking = LackingCut { cut: found.settled, first: found.first, leaves_out: found.leaves_out };
+        let Alignment { missing, lacking, trust, .. } = self.alignment_at(side, &with, lacking)?;
+        Some(Alignment { missing, lacking, trust, ..alignment })
     }
 
     /// Aligns on the common messages. In a backlog, or behind a process that was frozen, the missing messages may only be late, so

@@ -93,7 +93,7 @@ impl<P> Merge<P> {
     #[inline]
     pub(super) fn write(&mut self, side: Side, frame: Frame<P>, at_ms: u64) {
         let Some(slot) = self.aligned_mut(side).map(|aligned| aligned.slot) else { return };
-        self.note_first_kinds(side, &frame);
+        self.note_first_kinds(side, &frame, at_ms);
         self.before_writing(frame.subscription);
         self.note_repetition(side, &frame, at_ms);
         let mut entry = WindowEntry::new(frame.fingerprint, self.queue.next_record(), self.now_ms, SlotSet::of(slot));
@@ -191,7 +191,7 @@ impl<P> Merge<P> {
     /// Extends the gap before a young subscription when it delivers a new kind of message after its allowance: the server
     /// may have been slower to subscribe it than is assumed.
     #[inline]
-    fn note_first_kinds(&mut self, side: Side, frame: &Frame<P>) {
+    fn note_first_kinds(&mut self, side: Side, frame: &Frame<P>, at_ms: u64) {
         let position = self.position();
         let Some(member) = self.members[side.index()].as_mut().filter(|it| it.first_kinds.is_some()) else { return };
         let is_starting = member.is_young(self.now_ms, self.options.span_ms) && frame.index <= PREAMBLE_FRAMES_MAX;
@@ -199,7 +199,7 @@ impl<P> Merge<P> {
         let shape = (self.inspector.shape)(&frame.payload);
         if let Some(kinds) = member.first_kinds.as_mut().filter(|kinds| kinds.lacks(shape)) {
             kinds.note(shape);
-            self.ledger.begins_late(frame.subscription, position);
+            self.ledger.begins_late(frame.subscription, at_ms, position);
         }
     }
 

@@ -296,6 +296,7 @@ impl<P> Merge<P> {
             appearance: self.appearance(member, held),
             witness: self.witness(side, held, is_final),
             is_passed: held.is_passed,
+            is_after_allowance: member.ready_ms().is_some_and(|ready_ms| held.at_ms >= ready_ms),
             reason,
         };
         hold_rules::decide_on_probation(facts).unwrap_or_else(|| {

@@ -1,10 +1,10 @@
 //! Connects the merge to the ledger: passes marks and the outcomes of frames on, and says which marks decisions wait for.
 //!
-//! A subscription that supplies no marks, such as one relayed by an older release, is presumed to be subscribed when it
-//! connects and alive when a frame is read, and to continue any subscription that it is aligned with.
+//! A subscription that supplies no marks, such as one relayed by an older release, is presumed to have taken effect with
+//! its first frame, to be alive when a frame is read, and to continue any subscription that it is aligned with.
 
 use super::Merge;
-use crate::ledger::{Gap, Position};
+use crate::ledger::{Gap, Position, SKEW_MS};
 use crate::member::{MergeInput, Side};
 use crate::recurring::WrittenKinds;
 use crate::{DiscardReason, Frame, Mark, Notice, SubscriptionId};
@@ -52,17 +52,19 @@ impl<P> Merge<P> {
         let late_ms = self.watch.late_ms();
 
         let omission_ms = member.omission.map(|omission| omission.since_ms + late_ms);
-        let mut wanted = vec![expiry_ms, omission_ms, self.ledger.unjoined_from_ms(member.id)];
-        if let Some(other) = other {
-            wanted.push(self.ledger.unjoined_from_ms(other.id));
-            wanted.push(other.held.front().map(|held| held.at_ms + late_ms));
-            wanted.push(other.suspects.last().map(|suspect| suspect.at_ms + late_ms));
-            let is_aligning = other.live && (member.joining().is_some() || other.joining().is_some());
-            if let Some(ready_ms) = member.ready_ms().zip(other.ready_ms()).filter(|_| is_aligning) {
-                wanted.push(Some(ready_ms.0.max(ready_ms.1)));
-                wanted.push(Some(member.alive_ms + MARK_INTERVAL_MS));
-            }
-        }
+        let aligning_ms = other
+            .filter(|other| other.live && (member.joining().is_some() || other.joining().is_some()))
+            .and_then(|other| Some(member.ready_ms()?.max(other.ready_ms()?)));
+        let wanted = [
+            expiry_ms,
+            omission_ms,
+            self.ledger.unjoined_from_ms(member.id),
+            other.and_then(|other| self.ledger.unjoined_from_ms(other.id)),
+            other.and_then(|other| other.held.front()).map(|held| held.at_ms + late_ms),
+            other.and_then(|other| other.suspects.last()).map(|suspect| suspect.at_ms + late_ms),
+            aligning_ms,
+            aligning_ms.map(|_| member.alive_ms + MARK_INTERVAL_MS),
+        ];
         wanted.into_iter().flatten().filter(|wanted_ms| *wanted_ms > member.alive_ms).min()
     }
 
@@ -81,7 +83,7 @@ impl<P> Merge<P> {
         if is_continued {
             self.ledger.link(id, through_ms);
         } else {
-            self.ledger.discarded(id, self.doubt_until_ms);
+            self.end_claim(Side::Own, id, self.doubt_until_ms);
         }
     }
 
@@ -147,6 +149,9 @@ impl<P> Merge<P> {
         if let Some(subscribed) = member.subscribed {
             self.ledger.subscribed(member.id, subscribed.at_ms, subscribed.confirmation);
         }
+        if !member.has_marks && member.next_index > 1 {
+            self.ledger.delivers_live_data(member.id, member.opened_ms);
+        }
     }
 
     /// Tells the ledger which frames have been decided. Must not be called while frames are between two buffers.
@@ -177,11 +182,22 @@ impl<P> Merge<P> {
             for member in self.members.iter_mut().flatten().filter(|member| member.id == subscription) {
                 member.first_kinds.get_or_insert(WrittenKinds::NONE);
             }
-            let (last_before_ms, first_after_ms) = (Some(gap.from_ms), gap.to_ms);
-            self.notify(Notice::AlignedByFiat { subscription, last_before_ms, first_after_ms });
+            // Parts of one gap that the caller has not taken yet are joined.
+            let previous = self.notices.pop_back_if(|notice| {
+                matches!(notice, Notice::AlignedByFiat { last_before_ms: Some(_), first_after_ms, .. } if *first_after_ms == gap.from_ms)
+            });
+            let last_before_ms = match previous {
+                Some(Notice::AlignedByFiat { last_before_ms, .. }) => last_before_ms,
+                _ => Some(gap.from_ms),
+            };
+            self.notify(Notice::AlignedByFiat { subscription, last_before_ms, first_after_ms: gap.to_ms });
             let is_full = self.gaps.len() >= GAPS_MAX;
-            match self.gaps.last_mut().filter(|_| is_full) {
-                Some(last) => (last.from_ms, last.to_ms) = (last.from_ms.min(gap.from_ms), last.to_ms.max(gap.to_ms)),
+            let is_continued = |last: &Gap| (last.to_ms, last.after_sequence) == (gap.from_ms, gap.after_sequence);
+            match self.gaps.last_mut().filter(|last| is_full || is_continued(last)) {
+                Some(last) => {
+                    (last.from_ms, last.to_ms) = (last.from_ms.min(gap.from_ms), last.to_ms.max(gap.to_ms));
+                    last.subscription = gap.subscription.or(last.subscription);
+                }
                 None => self.gaps.push(gap),
             }
         }
@@ -192,12 +208,19 @@ impl<P> Merge<P> {
         self.counts.discarded[reason as usize] += 1;
         self.ledger.decided(frame.subscription, frame.index - 1);
         self.ledger.update(self.position());
-        self.ledger.discarded(frame.subscription, at_ms);
+        self.end_claim(side, frame.subscription, at_ms);
         self.ledger.update(self.position());
         self.collect_gaps();
         if side == Side::Standby {
             self.resolve_after_all(frame.subscription, frame.index);
         }
+    }
+
+    /// Ends a subscription's claim to the time at which a frame arrived. The server may send another connection's copy of
+    /// that frame later by the skew.
+    pub(super) fn end_claim(&mut self, side: Side, subscription: SubscriptionId, at_ms: u64) {
+        let is_presumed = self.members[side.index()].as_ref().is_some_and(|member| !member.has_marks);
+        self.ledger.discarded(subscription, if is_presumed { at_ms } else { at_ms + SKEW_MS });
     }
 
     /// Withdraws the claim of a subscription that has omitted messages since this time. While the subscription messages

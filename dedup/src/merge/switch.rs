@@ -180,8 +180,8 @@ impl<P> Merge<P> {
         }
         if has_doubt {
             // Frames near the switch may be written twice, which only a gap event can say.
-            self.ledger.retract(found.last_ms.saturating_sub(2 * SKEW_MS).max(first_ms).min(found.last_ms));
-            self.ledger.discarded(subscription, found.last_ms);
+            self.ledger.break_at(found.last_ms.saturating_sub(2 * SKEW_MS).max(first_ms).min(found.last_ms));
+            self.end_claim(side, subscription, found.last_ms);
         }
         let after_frames = joining.received();
         let frames = self.skip_to_resume_point(side, joining, found, &known);

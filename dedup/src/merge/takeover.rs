@@ -215,9 +215,12 @@ impl<P> Merge<P> {
         if let Some(current) = current {
             let id = current.id;
             self.replay_own(current, own, matchable, times);
-            // Unless the caller knows better, the subscription continues the topic.
             self.open_claim(Side::Own);
-            self.ledger.link(id, self.now_ms);
+            // Unless the caller knows better, a subscription that has a position continues the topic.
+            self.ledger.continue_from(self.now_ms);
+            if self.joining(Side::Own).is_none() {
+                self.ledger.link(id, self.now_ms);
+            }
         }
     }
 
@@ -281,7 +284,7 @@ impl<P> Merge<P> {
     /// delivered, and `others_ms` is the time up to which the former owner's frames are in the topic. `None` means unknown.
     pub fn delivered_until(&mut self, own_ms: Option<u64>, others_ms: Option<u64>) {
         if let Some(last_ms) = own_ms.max(others_ms) {
-            self.ledger.retract(last_ms);
+            self.ledger.break_at(last_ms);
         }
         if let Some(others_ms) = others_ms {
             self.own_is_alone_since(others_ms);

@@ -224,6 +224,9 @@ impl StreamStandby {
                 {
                     self.discarded_at_ms = now_ms;
                 }
+                if matches!(&message, ToStandby::Ack(ack) if ack.redundant) {
+                    self.behind = None;
+                }
                 self.retention.receive(message).map_err(OwnerProtocolError::Damaged)?;
                 self.received_through = number;
                 let committed = Some(committed.into_iter().collect());

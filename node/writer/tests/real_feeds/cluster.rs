@@ -257,6 +257,14 @@ impl Cluster {
         self.nodes[node].writer.as_ref()?.report(STREAM)
     }
 
+    /// Returns whether the merge makes its decisions at random.
+    pub(crate) fn guesses(&self) -> bool {
+        #[cfg(feature = "faults")]
+        return self.experiment.guess_seed.is_some();
+        #[cfg(not(feature = "faults"))]
+        false
+    }
+
     pub(crate) fn is_redundant(&self) -> bool {
         let (owner, standby) = (self.report(self.owner), self.report(1 - self.owner));
         owner.is_some_and(|owner| owner.covered) && standby.is_some_and(|standby| standby.redundant)

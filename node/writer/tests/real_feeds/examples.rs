@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// Creates a stream on a running feed, and waits until it is redundant.
-fn redundant(feed: Feed, standby_lead_ms: i64) -> Cluster {
+pub(crate) fn redundant(feed: Feed, standby_lead_ms: i64) -> Cluster {
     let mut cluster = Cluster::new(feed, 1);
     cluster.run_ms(1_000);
     cluster.create(standby_lead_ms);
@@ -16,23 +16,23 @@ fn redundant(feed: Feed, standby_lead_ms: i64) -> Cluster {
 }
 
 #[track_caller]
-fn await_redundant(cluster: &mut Cluster) {
+pub(crate) fn await_redundant(cluster: &mut Cluster) {
     assert!(cluster.await_redundant(120_000), "not redundant: {:?}", cluster.events.last());
 }
 
-fn finish(cluster: &mut Cluster) -> Verdict {
+pub(crate) fn finish(cluster: &mut Cluster) -> Verdict {
     cluster.run_ms(3_000);
     cluster.finish();
     judge(cluster)
 }
 
 #[track_caller]
-fn assert_exact(cluster: &mut Cluster) {
+pub(crate) fn assert_exact(cluster: &mut Cluster) {
     assert_eq!(finish(cluster), Verdict::default());
 }
 
 #[track_caller]
-fn assert_loss_is_reported(cluster: &mut Cluster) {
+pub(crate) fn assert_loss_is_reported(cluster: &mut Cluster) {
     let verdict = finish(cluster);
     assert!(verdict.lost > 0 && verdict.unreported == 0 && verdict.duplicated == 0, "{verdict:?}");
 }

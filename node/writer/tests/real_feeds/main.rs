@@ -7,6 +7,7 @@
 #[path = "../../../../dedup/tests/simulation/agenda.rs"]
 mod agenda;
 mod cluster;
+mod completeness;
 mod connections;
 mod draw;
 mod examples;

@@ -28,7 +28,8 @@ impl Verdict {
 }
 
 /// Checks a run. A symbol's messages are expected from its first one in the topic, and at the latest from when the second
-/// subscription took effect.
+/// subscription took effect. A merge that guesses may write single messages from before the stream began, so only the second
+/// rule applies to it.
 pub(crate) fn judge(cluster: &Cluster) -> Verdict {
     let (sent, feed) = (&cluster.server.sent, &cluster.server.feed);
     let positions: HashMap<*const u8, usize> =
@@ -41,7 +42,7 @@ pub(crate) fn judge(cluster: &Cluster) -> Verdict {
     let mut has_begun = vec![false; feed.symbols];
     for (_, position) in &written {
         let symbol = sent[*position].symbol;
-        if !std::mem::replace(&mut has_begun[symbol], true) {
+        if !std::mem::replace(&mut has_begun[symbol], true) && !cluster.guesses() {
             first[symbol] = first[symbol].min(*position);
         }
     }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use twinfeed_dedup::{Ack, MessageIdentity, RecordId, SubscriptionId, TailRecord, ToStandby};
+use twinfeed_dedup::{Ack, Confirmation, Mark, MessageIdentity, RecordId, SubscriptionId, TailRecord, ToStandby};
 use twinfeed_writer::{
-    AssignedRole, Epoch, Input, Now, Output, ProducerInitError, Remedy, StreamTopicState, TailFrom, Writer,
+    AssignedRole, Epoch, Fact, Input, Now, Output, ProducerInitError, Remedy, StreamTopicState, TailFrom, Writer,
     WriterFailure,
     frame::{EndKind, FeedEvent, Frame, FrameKind},
     relay::{OwnerMessage, StandbyMessage},
@@ -29,7 +29,16 @@ impl Rig {
     }
 
     fn of(settings: twinfeed_writer::StreamSettings) -> Self {
-        let mut rig = Self { writer: Writer::new([settings], 1), at_ms: 1_000, outputs: Vec::new() };
+        Self::standing_by(Writer::new([settings], 1))
+    }
+
+    /// Returns a standby whose connections supply marks.
+    fn with_marks() -> Self {
+        Self::standing_by(Writer::new([defaults::settings()], 1).with_marks())
+    }
+
+    fn standing_by(writer: Writer) -> Self {
+        let mut rig = Self { writer, at_ms: 1_000, outputs: Vec::new() };
         rig.give(Input::Assume(AssignedRole::Standby { epoch: Epoch(1) }));
         rig.give(defaults::fed(FeedEvent::Opened { subscription: SUBSCRIPTION, connect_ms: 1 }));
         rig.give(Input::OwnerConnected { in_reserve: false });
@@ -37,9 +46,42 @@ impl Rig {
         rig
     }
 
+    fn now(&self) -> Now {
+        Now { us: self.at_ms * 1_000, wall_ns: self.at_ms * 1_000_000 }
+    }
+
     fn give(&mut self, input: Input) {
-        let now = Now { us: self.at_ms * 1_000, wall_ns: self.at_ms * 1_000_000 };
-        self.outputs.extend(self.writer.step(input, now));
+        self.outputs.extend(self.writer.step(input, self.now()));
+    }
+
+    fn learn(&mut self, fact: Fact) {
+        self.outputs.extend(self.writer.learn(fact, self.now()));
+    }
+
+    /// The server has acknowledged the subscription, which therefore takes effect within 500 ms.
+    fn subscribed(&mut self, subscription: u64) {
+        let mark = Mark::Subscribed { at_ms: self.at_ms, confirmation: Confirmation::Acknowledged };
+        self.learn(Fact::Marked { stream: defaults::STREAM, subscription, mark });
+    }
+
+    fn alive(&mut self, subscription: u64) {
+        self.learn(Fact::Marked { stream: defaults::STREAM, subscription, mark: Mark::Alive { at_ms: self.at_ms } });
+    }
+
+    /// Lets the subscription deliver a frame and answer a ping every 100 ms for five seconds.
+    fn delivers(&mut self, subscription: u64) {
+        for _ in 0..50 {
+            self.frame(subscription);
+            self.alive(subscription);
+            self.give(defaults::tick());
+            self.at_ms += 100;
+        }
+    }
+
+    /// Completes producer initialisation on a topic whose records state that it is complete through this time.
+    fn opened_complete_through(&mut self, at_ms: u64, last_ms: u64) {
+        self.learn(Fact::TopicCompleteThrough { stream: defaults::STREAM, at_ms });
+        self.opened(last_ms);
     }
 
     fn at(&mut self, at_ms: u64) -> &mut Self {
@@ -144,19 +186,15 @@ fn a_redundant_takeover_reports_no_gap() {
 
 /// The owner freezes at 500, resumes at 9,000, and commits the first messages of its backlog with that receive time.
 #[test]
-fn a_gap_starts_where_the_former_owner_froze_unless_the_feed_was_silent() {
-    let gap_from = |frames_at: &[u64]| {
-        let mut rig = Rig::new();
-        frames_at.iter().for_each(|at_ms| rig.at(*at_ms).frame(SUBSCRIPTION));
+fn a_gap_starts_where_the_topic_is_complete_whatever_the_receive_times_are() {
+    for every_ms in [100, 4_000] {
+        let mut rig = Rig::with_marks();
+        rig.subscribed(SUBSCRIPTION);
+        (1_000..=9_000).step_by(every_ms).for_each(|at_ms| rig.at(at_ms).frame(SUBSCRIPTION));
         rig.at(9_100).takes_over();
-        rig.give(Input::TopicPause { stream: defaults::STREAM, received_ms: 500..9_000 });
-        rig.at(9_200).opened(9_000);
-        rig.gaps().iter().map(|(from_ms, _)| *from_ms).min()
-    };
-    let every = |step| (1_000..=9_000).step_by(step).collect::<Vec<u64>>();
-    assert_eq!(gap_from(&every(100)), Some(500));
-    assert_eq!(gap_from(&every(100)[..10]), Some(500), "the feed is silent at the topic's end");
-    assert!(gap_from(&every(4_000)).is_none_or(|from_ms| from_ms > 500), "heartbeats");
+        rig.at(9_200).opened_complete_through(500, 9_000);
+        assert_eq!(rig.gaps(), [(500, 9_500)], "a frame every {every_ms} ms");
+    }
 }
 
 /// A full standby buffer loses nothing while the owner is alive.
@@ -251,42 +289,45 @@ fn an_owner_that_restarts_with_an_older_subscription_reads_the_tail() {
 }
 
 #[test]
-fn a_subscription_that_delivers_ends_the_gap_with_its_first_message() {
-    let mut rig = Rig::new();
-    rig.at(3_000).frame(SUBSCRIPTION);
+fn the_gap_ends_when_the_subscription_takes_effect() {
+    let mut rig = Rig::with_marks();
+    rig.at(3_000).subscribed(SUBSCRIPTION);
+    rig.frame(SUBSCRIPTION);
     rig.takes_over();
-    rig.at(3_100).opened(2_000);
-    (1..=10).for_each(|n| rig.at(3_100 + n * 500).frame(SUBSCRIPTION));
-    assert_eq!(rig.gaps(), [(2_000, 3_000)]);
+    rig.at(3_100).opened_complete_through(2_000, 2_000);
+    rig.delivers(SUBSCRIPTION);
+    assert_eq!(rig.gaps(), [(2_000, 3_500)]);
 }
 
 #[test]
-fn an_isolated_first_message_may_be_a_welcome_so_the_gap_is_extended() {
-    let mut rig = Rig::new();
+fn a_first_message_does_not_end_the_gap_because_it_may_be_a_welcome() {
+    let mut rig = Rig::with_marks();
     rig.at(3_000).frame(SUBSCRIPTION);
     rig.takes_over();
-    rig.at(3_100).opened(2_000);
-    rig.at(9_000).frame(SUBSCRIPTION);
-    assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 7_000)]);
+    rig.at(3_100).opened_complete_through(2_000, 2_000);
+    rig.at(8_500).subscribed(SUBSCRIPTION);
+    rig.at(9_000).delivers(SUBSCRIPTION);
+    assert_eq!(rig.gaps(), [(2_000, 3_100), (3_100, 9_000)]);
 }
 
 #[test]
 fn an_overlap_without_a_match_is_part_of_the_gap() {
-    let mut rig = Rig::new();
-    rig.at(1_500).frame(SUBSCRIPTION);
+    let mut rig = Rig::with_marks();
+    rig.subscribed(SUBSCRIPTION);
+    rig.at(1_900).frame(SUBSCRIPTION);
     rig.takes_over();
-    rig.at(3_100).opened(2_000);
-    assert_eq!(rig.gaps(), [(1_500, 2_000)]);
+    rig.at(3_100).opened_complete_through(1_800, 2_000);
+    assert_eq!(rig.gaps(), [(1_800, 2_500)]);
 }
 
 #[test]
-fn the_gap_continues_while_no_subscription_delivers() {
-    let mut rig = Rig::new();
+fn the_gap_continues_while_no_subscription_has_taken_effect() {
+    let mut rig = Rig::with_marks();
     rig.takes_over();
-    rig.at(3_000).opened(2_000);
+    rig.at(3_000).opened_complete_through(2_000, 2_000);
     assert_eq!(rig.gaps(), [(2_000, 3_000)], "known at once");
-    rig.at(8_000).frame(SUBSCRIPTION);
-    rig.at(9_000).frame(SUBSCRIPTION);
+    rig.at(7_500).subscribed(SUBSCRIPTION);
+    rig.at(8_000).delivers(SUBSCRIPTION);
     assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 8_000)]);
 }
 
@@ -312,19 +353,21 @@ fn a_standby_whose_frames_are_never_written_does_not_end_the_gap() {
     rig.at(5_500).give(relayed(101, frames(3_500, 5_500)));
     rig.give(defaults::tick());
     assert!(rig.report().aligned);
-    assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 3_500)]);
+    // Without marks, the owner's subscription is given the whole allowance of four seconds.
+    assert_eq!(rig.gaps(), [(2_000, 7_000)]);
 }
 
 #[test]
 fn a_subscription_that_was_down_before_the_owner_died_ends_the_gap_when_it_is_back() {
-    let mut rig = Rig::new();
+    let mut rig = Rig::with_marks();
     rig.at(1_500).frame(SUBSCRIPTION);
     rig.closed(SUBSCRIPTION);
     rig.at(2_500).takes_over();
-    rig.at(3_000).opened(2_400);
+    rig.at(3_000).opened_complete_through(2_400, 2_400);
     rig.at(7_000).connected(8);
-    rig.at(8_000).frame(8);
-    assert_eq!(rig.gaps(), [(1_500, 3_000), (3_000, 8_000)]);
+    rig.at(7_500).subscribed(8);
+    rig.at(8_000).delivers(8);
+    assert_eq!(rig.gaps(), [(2_400, 3_000), (3_000, 8_000)]);
 }
 
 #[test]
@@ -336,8 +379,8 @@ fn a_subscription_lost_during_a_redundant_takeover_leaves_a_gap() {
     rig.at(2_100).closed(SUBSCRIPTION);
     rig.at(3_000).opened(2_000);
     rig.at(4_000).connected(8);
-    rig.at(5_000).frame(8);
-    assert_eq!(rig.gaps(), [(2_100, 3_000), (3_000, 5_000)]);
+    rig.at(5_000).delivers(8);
+    assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 5_000)]);
 }
 
 #[test]
@@ -353,7 +396,7 @@ fn a_subscription_that_was_behind_is_reconnected_and_its_remaining_frames_end_no
     assert_eq!(rig.gaps(), [(2_000, 3_000)]);
     rig.closed(SUBSCRIPTION);
     rig.at(5_000).connected(8);
-    rig.at(6_000).frame(8);
+    rig.at(6_000).delivers(8);
     assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 6_000)]);
 }
 
@@ -377,8 +420,8 @@ fn the_gap_of_an_undetected_silent_subscription_begins_before_the_takeover() {
         rig.give(defaults::from_standby(StandbyMessage::Frames { subscription: 9, first_index: n + 1, frames }));
         rig.give(defaults::tick());
     }
-    // The gap begins at the last frame that was received while the former owner was certainly writing.
-    assert_eq!(rig.gaps(), [(5_000, 7_600)]);
+    // The gap begins a second before the last contact, when the former owner was certainly writing.
+    assert_eq!(rig.gaps(), [(5_500, 7_600)]);
 }
 
 #[test]
