@@ -95,7 +95,7 @@ impl MissingRequirement {
     }
 }
 
-/// A path in `../shared`, the optional directory beside the repository that holds third-party captures and the stores of old releases.
+/// A path in `../shared`, the optional directory beside the repository that holds third-party captures.
 pub fn shared(path: &str) -> PathBuf {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared")).join(path)
 }

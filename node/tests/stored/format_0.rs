@@ -29,10 +29,7 @@ use twinfeed_node::{
     },
 };
 
-use crate::{DEADLINE, lock_addresses, read, unpack, unpack_archive};
-
-/// The data directories of three nodes, in `../shared`.
-pub(crate) const STORES: &str = "stores/33b47c6.tar.gz";
+use crate::{DEADLINE, lock_addresses, read, unpack};
 
 /// A line of `log.jsonl`: a seeded random command, and what `State::apply` of 33b47c6 returned.
 #[derive(Deserialize)]
@@ -86,7 +83,7 @@ fn write_version_1_record(bootstrap: &str, topic: &str, cluster: &ClusterId, rec
 }
 
 pub(crate) fn data_directories_are_opened_and_deliver() {
-    let (_addresses, dir) = (lock_addresses(), unpack_archive(&twinfeed_chaos::tier::shared(STORES)));
+    let (_addresses, dir) = (lock_addresses(), unpack("33b47c6", "plain"));
     let broker = Broker::start_own(&Default::default()).unwrap();
     let identity: Value = serde_json::from_str(&read(&dir, "n1/data/identity.json")).unwrap();
     let (cluster, received_ms) = (ClusterId(identity["cluster_id"].as_str().unwrap().to_owned()), 1_700_000_000_000);

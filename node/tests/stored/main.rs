@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
 mod format_0;
+mod offsets;
 
 use std::{
     collections::BTreeSet,
@@ -14,34 +15,33 @@ use std::{
     time::Duration,
 };
 
-use libtest_mimic::Arguments;
+use libtest_mimic::{Arguments, Trial};
 use serde_json::Value;
 use tempfile::TempDir;
 use twinfeed_chaos::{
     broker::{Broker, BrokerOptions},
     harness::{Admin, Feed, FeedOptions, Process, binary, numbers, wait_for},
-    tier::{MissingRequirement, Tier, shared},
 };
 use twinfeed_node::{control::State, model::command::Proposal};
 use twinfeed_proto::admin::ConnectorStatus;
 
-const RELEASE: &str = "4c02b68";
+/// The releases, by the cluster version that they store.
+const VERSION_1: &str = "4c02b68";
+const VERSION_2: &str = "ef11492d";
 const DEADLINE: Duration = Duration::from_secs(60);
 /// As in `make.py`.
 const SPILLED_MESSAGES: u64 = 300;
 
-/// Returns the configuration that a release listed, with the query of its URL, which the release stored but did not show.
+/// Returns the configuration that a release listed, with the query of its URL, which early releases stored but did not show.
 fn listed_config(connector: &Value, query: &str) -> Value {
     let mut config = connector["config"].clone();
-    config["websocket.url"] = format!("{}{query}", config["websocket.url"].as_str().unwrap()).into();
+    let url = config["websocket.url"].as_str().unwrap().trim_end_matches(query);
+    config["websocket.url"] = format!("{url}{query}").into();
     config
 }
 
 fn unpack(release: &str, fixture: &str) -> TempDir {
-    unpack_archive(&Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/stored/{release}/{fixture}.tar.gz")))
-}
-
-fn unpack_archive(archive: &Path) -> TempDir {
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/stored/{release}/{fixture}.tar.gz"));
     let dir = tempfile::tempdir().unwrap();
     assert!(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status().unwrap().success());
     dir
@@ -58,6 +58,11 @@ fn read(dir: &TempDir, file: &str) -> String {
     fs::read_to_string(dir.path().join(file)).unwrap()
 }
 
+fn admin_address(dir: &TempDir, node: &str) -> String {
+    let config: toml::Table = read(dir, &format!("{node}/node.toml")).parse().unwrap();
+    config["listen"]["admin"].as_str().unwrap().to_owned()
+}
+
 /// The nodes of a fixture, running the current binary against a new broker and a new feed.
 struct Restored {
     nodes: Vec<Process>,
@@ -69,9 +74,9 @@ struct Restored {
 }
 
 impl Restored {
-    fn start(fixture: &str, names: &[&str], feed_flags: &[&str]) -> Self {
+    fn start(release: &str, fixture: &str, names: &[&str], feed_flags: &[&str]) -> Self {
         let addresses = lock_addresses();
-        let (dir, broker) = (unpack(RELEASE, fixture), Broker::start_own(&BrokerOptions::default()).unwrap());
+        let (dir, broker) = (unpack(release, fixture), Broker::start_own(&BrokerOptions::default()).unwrap());
         let more = feed_flags.iter().map(|flag| (*flag).to_owned()).collect();
         let options = FeedOptions { rate: Some(50), repeats: 0.0, subscribers: 1, more, ..FeedOptions::default() };
         let feed = Feed::start(dir.path(), Ipv4Addr::LOCALHOST.into(), &options).unwrap();
@@ -81,10 +86,7 @@ impl Restored {
             command.env("TWINFEED_FILES__ALLOW", dir.path());
             Process::start(name, dir.path(), &mut command).unwrap()
         };
-        let endpoint = |name: &&str| {
-            let config: toml::Table = read(&dir, &format!("{name}/node.toml")).parse().unwrap();
-            config["listen"]["admin"].as_str().unwrap().to_owned()
-        };
+        let endpoint = |name: &&str| admin_address(&dir, name);
         let (nodes, endpoints) = (names.iter().map(start).collect(), names.iter().map(endpoint).collect());
         Self { nodes, endpoints, broker, _feed: feed, dir, _addresses: addresses }
     }
@@ -111,8 +113,8 @@ fn node_command(dir: &Path) -> Command {
 }
 
 /// Some connectors and the tokens are in the snapshot; the other connectors, the changes and the revocation are in the log after it.
-fn assert_cluster_is_restored(fixture: &str) {
-    let cluster = Restored::start(fixture, &["n1", "n2", "n3"], &[]);
+fn assert_cluster_is_restored(release: &str, fixture: &str) {
+    let cluster = Restored::start(release, fixture, &["n1", "n2", "n3"], &[]);
     let admin = cluster.with_token("admin");
     for (name, faults_covered) in [("own", 1), ("shared-1", 1), ("shared-4", 1), ("triple", 2), ("single", 0)] {
         cluster.wait_status(&admin, name, |status| {
@@ -145,16 +147,16 @@ fn assert_cluster_is_restored(fixture: &str) {
     assert!(is_kept, "the journal has lost {gap}");
 }
 
-fn plain_data_directories_are_opened() {
-    assert_cluster_is_restored("plain");
+fn plain_data_directories_are_opened(release: &str) {
+    assert_cluster_is_restored(release, "plain");
 }
 
-fn sealed_data_directories_are_opened() {
-    assert_cluster_is_restored("sealed");
+fn sealed_data_directories_are_opened(release: &str) {
+    assert_cluster_is_restored(release, "sealed");
 }
 
 fn a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks() {
-    let cluster = Restored::start("plain", &["n1", "n2", "n3"], &[]);
+    let cluster = Restored::start(VERSION_1, "plain", &["n1", "n2", "n3"], &[]);
     let admin = cluster.with_token("admin");
     cluster.wait_status(&admin, "own", |status| status.records_committed > 0 && status.faults_covered == 1);
     let (before, file) = (admin.connector("own").unwrap(), cluster.dir.path().join("own.txt"));
@@ -180,16 +182,16 @@ fn a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks() {
     cluster.wait_status(&admin, "own", |now| now.epoch == status.epoch && now.faults_covered == 1);
 }
 
-fn a_spill_is_written_to_kafka_once_and_in_order() {
-    let cluster = Restored::start("spill", &["n1"], &["--silent"]);
+fn a_spill_is_written_to_kafka_once_and_in_order(release: &str) {
+    let cluster = Restored::start(release, "spill", &["n1"], &["--silent"]);
     cluster.wait_status(&cluster.anonymous(), "spilled", |status| status.records_committed >= SPILLED_MESSAGES);
     let written = numbers(cluster.broker.bootstrap(), &["spilled".to_owned()].into(), 1, SPILLED_MESSAGES - 1).unwrap();
     assert_eq!(written.into_values().collect::<Vec<_>>(), [(0..SPILLED_MESSAGES).collect::<Vec<_>>()]);
 }
 
 /// If this fails, replicas of two releases would disagree: the change to `State::apply` needs a new cluster version.
-fn a_raft_log_produces_the_state_that_its_release_computed() {
-    let dir = unpack(RELEASE, "log");
+fn a_raft_log_produces_the_state_that_its_release_computed(release: &str) {
+    let dir = unpack(release, "log");
     let mut state = State::default();
     for line in read(&dir, "log.jsonl").lines() {
         let entry: Value = serde_json::from_str(line).unwrap();
@@ -211,18 +213,32 @@ fn a_raft_log_produces_the_state_that_its_release_computed() {
     assert_eq!(State::from_json(stored.as_bytes()).unwrap(), state);
 }
 
+fn trial(name: String, test: impl FnOnce() + Send + 'static) -> Trial {
+    Trial::test(name, move || {
+        test();
+        Ok(())
+    })
+}
+
 fn main() -> ExitCode {
-    let tests: [(&str, fn()); 7] = [
-        (
-            "a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks",
-            a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks,
-        ),
+    type ReleaseTest = (&'static str, fn(&str));
+    let since_version_1: [ReleaseTest; 4] = [
         ("plain_data_directories_are_opened", plain_data_directories_are_opened),
         ("sealed_data_directories_are_opened", sealed_data_directories_are_opened),
         ("a_spill_is_written_to_kafka_once_and_in_order", a_spill_is_written_to_kafka_once_and_in_order),
         (
             "a_raft_log_produces_the_state_that_its_release_computed",
             a_raft_log_produces_the_state_that_its_release_computed,
+        ),
+    ];
+    let since_version_2: [ReleaseTest; 2] = [
+        ("sources_sinks_and_cursors_continue", offsets::sources_sinks_and_cursors_continue),
+        ("a_backup_is_restored_into_a_new_cluster", offsets::a_backup_is_restored_into_a_new_cluster),
+    ];
+    let others: [(&str, fn()); 4] = [
+        (
+            "a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks",
+            a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks,
         ),
         (
             "format_0::a_log_produces_the_same_state_from_every_snapshot",
@@ -232,18 +248,15 @@ fn main() -> ExitCode {
             "format_0::the_present_rules_apply_once_a_new_node_has_registered",
             format_0::the_present_rules_apply_once_a_new_node_has_registered,
         ),
+        ("format_0::data_directories_are_opened_and_deliver", format_0::data_directories_are_opened_and_deliver),
     ];
-    let trial = |name: &str, missing: fn() -> Option<MissingRequirement>, test: fn()| {
-        Tier::Default.trial(name, missing, move || {
-            test();
-            Ok(())
-        })
-    };
-    let mut trials = Vec::from(tests.map(|(name, test)| trial(name, || None, test)));
-    trials.push(trial(
-        "format_0::data_directories_are_opened_and_deliver",
-        || MissingRequirement::data(&shared(format_0::STORES)),
-        format_0::data_directories_are_opened_and_deliver,
-    ));
+    let mut trials = Vec::from(others.map(|(name, test)| trial(name.to_owned(), test)));
+    for (release, tests) in
+        [(VERSION_1, &since_version_1[..]), (VERSION_2, &since_version_1[..]), (VERSION_2, &since_version_2[..])]
+    {
+        for &(name, test) in tests {
+            trials.push(trial(format!("{release}::{name}"), move || test(release)));
+        }
+    }
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }

@@ -1,15 +1,19 @@
 #!/usr/bin/env python3
 """Writes the fixtures of one release with that release's own binaries.
 
-Usage: make.py BINARIES OUTPUT [plain|sealed|spill|log]...
+Usage: make.py BINARIES OUTPUT [plain|sealed|spill|log|offsets]...
 
 BINARIES holds `twinfeed`, `wsctl` and `broker`. OUTPUT is the directory for the archives, named after the release's commit.
+The fixture `offsets` needs the Python package confluent-kafka.
 """
 
 import contextlib
 import gzip
+import importlib
+import itertools
 import json
 import socket
+import sqlite3
 import subprocess
 import sys
 import tarfile
@@ -20,15 +24,18 @@ from pathlib import Path
 
 BINARIES, OUTPUT = (Path(argument).resolve() for argument in sys.argv[1:3])
 # A store records the addresses of its members, so each fixture has loopback addresses of its own: 127.76.NETWORK.NODE.
-NETWORKS = {"plain": 1, "sealed": 2, "spill": 3, "log": 4}
+NETWORKS = {"plain": 11, "sealed": 12, "spill": 13, "log": 14, "offsets": 15}
 INTERNAL, ADMIN, HTTP, CONNECT = 17400, 17401, 17402, 17403
 SPILLED_MESSAGES = 300
+SNAPSHOT_ENTRIES = 2000
+COPIED_RECORDS = 5
+CURSOR_MESSAGES = 20
 # The tests supply the address of their own feed.
 FEED = "ws://${env:TWINFEED_SECRET_FEED}"
 
 
 def wait(what, condition):
-    deadline = time.monotonic() + 40
+    deadline = time.monotonic() + 120
     while not condition():
         if time.monotonic() > deadline:
             sys.exit(f"timeout: {what}")
@@ -52,6 +59,7 @@ def server(*command):
 class Cluster(contextlib.AbstractContextManager):
     def __init__(self, fixture, kafka, feed):
         self.fixture, self.nodes, self.token = fixture, {}, None
+        self.requests = itertools.count()
         self.temporary = tempfile.TemporaryDirectory()
         self.root = Path(self.temporary.name)
         self.environment = {"TWINFEED_KAFKA__BOOTSTRAP": kafka, "TWINFEED_SECRET_FEED": feed}
@@ -73,8 +81,10 @@ class Cluster(contextlib.AbstractContextManager):
         text = f'name = "n{node}"\ndata_dir = "data"\nzone = "zone-{node}"\n[cluster]\nname = "fixture"\nmembers = {members}\n'
         text += 'heartbeat = "200ms"\nelection_min = "1s"\nelection_max = "1500ms"\n[listen]\n'
         text += "".join(f'{name} = "{self.address(node, port)}"\n' for name, port in listeners.items())
+        (directory / "files").mkdir(exist_ok=True)
+        text += '[files]\nallow = ["files"]\n[secrets]\nbackup_key = "fixture-key-of-backups-0123456789abcdef0123456789abcdef"\n'
         if self.fixture == "sealed":
-            text += f'[secrets]\nstore_key = "fixture-key-of-node-{node}-0123456789abcdef0123456789abcdef"\n'
+            text += f'store_key = "fixture-key-of-node-{node}-0123456789abcdef0123456789abcdef"\n'
         (directory / "node.toml").write_text(text)
         command = [BINARIES / "twinfeed", "node", "--config", "node.toml"]
         environment = {**self.environment, "TWINFEED_LOG": "error,openraft=off"}
@@ -117,6 +127,9 @@ class Cluster(contextlib.AbstractContextManager):
             "kafka.topic": topic or name,
         }
         config.update({key.replace("_", "."): value for key, value in keys.items()})
+        self.submit(name, config, state)
+
+    def submit(self, name, config, state="RUNNING"):
         file = self.root / "connector.json"
         file.write_text(json.dumps({"name": name, "config": config, "initial_state": state}))
         self.wsctl("connector", "create", "--from-file", str(file))
@@ -124,11 +137,17 @@ class Cluster(contextlib.AbstractContextManager):
     def redundant(self, name):
         self.wsctl("wait", f"connector/{name}", "--for=redundant")
 
+    def append(self, node, entries):
+        """Appends entries that change nothing. The state remembers their request ids, which are consecutive so that they compress."""
+        for _ in range(entries):
+            self.wsctl("node", "undrain", f"n{node}", "--request-id", f"00000000-0000-4000-8000-{next(self.requests):012}")
+
     def fill(self, node, done):
-        """Appends entries until `done`. They share one request id, so the state remembers only one of them."""
-        while not done():
-            for _ in range(50):
-                self.wsctl("node", "undrain", f"n{node}", "--request-id", "00000000-0000-4000-8000-000000000001")
+        for _ in range(SNAPSHOT_ENTRIES // 25):
+            if done():
+                return
+            self.append(node, 50)
+        sys.exit("the node has taken no snapshot")
 
     def snapshot(self, node):
         return next((self.root / f"n{node}/data/raft").glob("snapshot*"), None)
@@ -181,6 +200,7 @@ def data_directories(cluster):
     # Node 9 writes the entries that a snapshot takes. The others join afterwards, so their logs are short.
     cluster.start(9, [])
     cluster.wait_members()
+    cluster.append(9, SNAPSHOT_ENTRIES - 100)
     cluster.first_changes()
     cluster.fill(9, lambda: cluster.snapshot(9))
     for node in (1, 2, 3):
@@ -208,6 +228,71 @@ def spill(cluster, feed):
     cluster.archive("n1")
 
 
+def version_2_changes(cluster):
+    """Places and moves tasks, gives a connector its own writer, and restores a backup."""
+    cluster.submit("pinned", {"connector.class": "FileStreamSource", "file": "files/in.txt", "topic": "lines", "twinfeed.node": "n2"})
+    # Nothing listens on that port, so the tasks wait.
+    database = {"connection.url": "jdbc:postgresql://127.76.0.1:17409/none", "connection.user": "fixture"}
+    cluster.submit("movable", {"connector.class": "JdbcSink", "topics": "own", "tasks.max": "3", **database})
+    cluster.wsctl("connector", "set", "shared-4", "producer.override.compression.type=gzip")
+    cluster.wsctl("node", "drain", "n3")
+    cluster.wsctl("node", "undrain", "n3")
+    cluster.wsctl("connector", "restart", "movable")
+    cluster.wsctl("connector", "stop", "pinned")
+    backup = str(cluster.root / "cluster.backup")
+    cluster.wsctl("cluster", "backup", backup)
+    cluster.wsctl("connector", "delete", "pinned", "stopped")
+    cluster.wsctl("cluster", "restore", backup)
+
+
+def committed_records(kafka, topic):
+    """Returns the records of a topic's first partition, with bytes in hexadecimal."""
+    client = importlib.import_module("confluent_kafka")
+    consumer = client.Consumer({"bootstrap.servers": kafka, "group.id": "fixture", "enable.partition.eof": True})
+    consumer.assign([client.TopicPartition(topic, 0, client.OFFSET_BEGINNING)])
+    records = []
+    while (message := consumer.poll(10)) is not None and not message.error():
+        records.append({
+            "topic": topic,
+            "timestamp_ms": message.timestamp()[1],
+            "key": message.key() and message.key().hex(),
+            "value": message.value() and message.value().hex(),
+            "headers": [[name, value.hex()] for name, value in message.headers() or []],
+        })
+    consumer.close()
+    return records
+
+
+def offsets(cluster, kafka):
+    """Each sink copies the topic `input` to a target, which a source copies to another topic. A stream has a cursor."""
+    cluster.start(1, [])
+    cluster.wait_members()
+    with contextlib.closing(sqlite3.connect(cluster.root / "n1/files/copy.db")) as database:
+        database.execute("CREATE TABLE input (id INTEGER PRIMARY KEY NOT NULL, n INTEGER)")
+    admin = importlib.import_module("confluent_kafka.admin")
+    client = admin.AdminClient({"bootstrap.servers": kafka})
+    client.create_topics([admin.NewTopic("input", 1)])["input"].result()
+    producer = importlib.import_module("confluent_kafka").Producer({"bootstrap.servers": kafka})
+    for n in range(COPIED_RECORDS):
+        producer.produce("input", json.dumps({"n": n}))
+    producer.flush()
+    file = {"file": "files/copy.txt", "twinfeed.node": "n1"}
+    table = {"connection.url": "jdbc:sqlite:files/copy.db", "twinfeed.node": "n1"}
+    polling = {"mode": "incrementing", "incrementing.column.name": "id", "poll.interval.ms": "100"}
+    cluster.submit("file-sink", {"connector.class": "FileStreamSink", "topics": "input", **file})
+    cluster.submit("file-source", {"connector.class": "FileStreamSource", "topic": "lines", **file})
+    cluster.submit("jdbc-sink", {"connector.class": "JdbcSink", "topics": "input", **table})
+    cluster.submit("jdbc-source", {"connector.class": "JdbcSource", "table.whitelist": "input", "topic.prefix": "db-", **polling, **table})
+    cluster.create("resumed", twinfeed_redundancy="single", twinfeed_cursor_field="/n", twinfeed_cursor_parameter="cursor")
+    for topic, count in [("lines", COPIED_RECORDS), ("db-input", COPIED_RECORDS), ("resumed", CURSOR_MESSAGES)]:
+        wait(topic, lambda topic=topic, count=count: len(committed_records(kafka, topic)) == count)
+    cluster.wsctl("cluster", "backup", str(cluster.root / "cluster.backup"))
+    cluster.stop(1)
+    records = [record for topic in ["input", "resumed", "twinfeed-offsets-fixture"] for record in committed_records(kafka, topic)]
+    (cluster.root / "records.jsonl").write_text("".join(json.dumps(record) + "\n" for record in records))
+    cluster.archive("n1", "records.jsonl", "cluster.backup")
+
+
 def raft_log(cluster):
     entries = {}
 
@@ -231,6 +316,9 @@ def raft_log(cluster):
     cluster.start(4, [1, 2, 3])
     cluster.wait_members()
     cluster.remove(4)
+    version_2_changes(cluster)
+    # The rest is quicker on an idle cluster.
+    cluster.wsctl("connector", "pause", "*")
     # Every branch of the choice of a writer: a topic that fills its writers, a full pool, and a topic that crowds one writer.
     for n in range(200):
         cluster.create(f"filling-{n}", "filling", "STOPPED")
@@ -260,8 +348,12 @@ def main():
                 down.bind(("127.0.0.1", 0))
                 with Cluster(fixture, f"127.0.0.1:{down.getsockname()[1]}", feed) as cluster:
                     spill(cluster, feed)
+        elif fixture == "offsets":
+            flags = ["--size", "60", "--rate", "20", "--count", str(CURSOR_MESSAGES)]
+            with server("broker") as kafka, server("twinfeed", "feed", *flags) as feed, Cluster(fixture, kafka, feed) as cluster:
+                offsets(cluster, kafka)
         else:
-            with server("broker") as kafka, server("twinfeed", "feed", "--rate", "20") as feed, Cluster(fixture, kafka, feed) as cluster:
+            with server("broker") as kafka, server("twinfeed", "feed", "--rate", "3") as feed, Cluster(fixture, kafka, feed) as cluster:
                 (raft_log if fixture == "log" else data_directories)(cluster)
 
 
