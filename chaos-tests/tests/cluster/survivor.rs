@@ -153,7 +153,9 @@ fn survives(is_leader: bool) {
     let environment = vec![("TWINFEED_CLUSTER__REBALANCE".to_owned(), "false".to_owned())];
     let options = ClusterOptions { environment, ..ClusterOptions::new(Broker::shared().bootstrap()) };
     let mut cluster = Cluster::start(options).unwrap();
-    let options = FeedOptions { rate: Some(20), ..FeedOptions::default() };
+    // The feed is silent, so that nothing is committed. A slow commit would end its producer, and a new one needs a quorum
+    // (docs/adr/0001).
+    let options = FeedOptions { more: vec!["--silent".to_owned()], ..FeedOptions::default() };
     let feed = Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &options).unwrap();
     let mut config = feed.connector(&format!("survivor-{}-{is_leader}", std::process::id()));
     config.push(("twinfeed.writer", "own".to_owned()));

@@ -72,7 +72,7 @@ impl Case {
         self.apply(Command::Assign { writer, expected_epoch, expected_standby, owner, standby });
     }
 
-    fn configure(&mut self) {
+    pub(crate) fn configure(&mut self) {
         let mut config = self.connector().config.clone();
         config.insert("twinfeed.commit.interval.ms".to_owned(), "20".to_owned());
         let rolls_from = self.connector().revision;
@@ -510,4 +510,14 @@ fn a_stream_that_does_not_deliver_names_the_cause_and_what_happens_next() {
     });
     let message = "not assigned: 0 of 3 nodes are up, 0 accept work; start or undrain a node";
     assert_eq!(unassigned, (ConnectorState::Unassigned, message.to_owned(), true));
+}
+
+#[test]
+fn an_owner_without_a_producer_says_that_it_needs_a_leader() {
+    let (_, message, _) = judged(|case| {
+        case.report(OWNER).delivering = false;
+        case.snapshot.raft.node_id = OWNER;
+        case.snapshot.raft.leader = None;
+    });
+    assert!(message.starts_with("n1 needs a new producer, which cannot start without a leader"), "{message}");
 }

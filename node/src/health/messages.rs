@@ -48,10 +48,14 @@ impl Condition<'_> {
             Phase::OwnerStarting => format!("starting on {owner_name}"),
             Phase::Failed => failure_message(owner.failed.as_deref().unwrap_or_default(), owner, &connector.name),
             Phase::NotWriting => {
-                let why = owner.trouble.as_ref().map_or_else(
-                    || "cannot deliver yet: waiting for Kafka to initialise the producer".to_owned(),
-                    |trouble| format!("cannot write: {trouble}"),
-                );
+                let why = match &owner.trouble {
+                    Some(trouble) => format!("cannot write: {trouble}"),
+                    None if snapshot.raft.leader.is_none() => {
+                        "needs a new producer, which cannot start without a leader, and buffers up to its limit"
+                            .to_owned()
+                    }
+                    None => "cannot deliver yet: waiting for Kafka to initialise the producer".to_owned(),
+                };
                 format!("{owner_name} {why}; retrying{}", held_back(connector, owner))
             }
             Phase::Disconnected => {
