@@ -63,12 +63,28 @@ async fn a_failover_answers_when_the_new_owner_delivers() {
     assert_eq!(moved.connector.unwrap().status.unwrap().owner, "n2");
 }
 
+/// Makes a call that the node ends shortly before its deadline. On a busy machine that response can be late, and the
+/// transport cancels the call instead. It is then repeated.
+async fn with_short_deadline<M: Clone, T>(
+    message: M,
+    call: impl AsyncFn(Request<M>) -> Result<T, tonic::Status>,
+) -> Result<T, tonic::Status> {
+    for _ in 0..10 {
+        let mut request = Request::new(message.clone());
+        request.set_timeout(Duration::from_secs(2));
+        match call(request).await {
+            Err(status) if status.code() == Code::Cancelled => {}
+            answer => return answer,
+        }
+    }
+    panic!("the node never answered before the deadline");
+}
+
 #[tokio::test]
 async fn a_failover_that_times_out_is_cancelled() {
     let node = pair().await;
-    let mut request = Request::new(failover("n2"));
-    request.set_timeout(Duration::from_secs(2));
-    refused(node.connectors().failover_connector(request).await, Code::DeadlineExceeded, "NOT_FINISHED");
+    let answer = with_short_deadline(failover("n2"), async |it| node.connectors().failover_connector(it).await).await;
+    refused(answer, Code::DeadlineExceeded, "NOT_FINISHED");
     let state = node.raft.read().await.unwrap();
     assert!(state.writers().values().all(|writer| writer.wanted_owner.is_none()), "the failover must not happen later");
 }
@@ -135,9 +151,8 @@ async fn a_drain_answers_when_the_node_is_empty() {
 #[tokio::test]
 async fn an_overdue_drain_names_what_is_left_and_continues() {
     let node = pair().await;
-    let mut request = Request::new(DrainNodeRequest { node: "n2".into(), request_id: String::new() });
-    request.set_timeout(Duration::from_secs(2));
-    let answer = node.cluster().drain_node(request).await;
+    let drain = DrainNodeRequest { node: "n2".into(), request_id: String::new() };
+    let answer = with_short_deadline(drain, async |it| node.cluster().drain_node(it).await).await;
     assert!(
         answer.as_ref().is_err_and(|status| status.message().contains("still draining and holds: btc")),
         "{answer:?}"

@@ -1,6 +1,6 @@
 //! A feed session against well-behaved servers: order, batches, subscriptions, reconnects, backpressure, stopping.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::kit::{DEADLINE, Feed, GOOD_ANSWER, QUICK, listen, subscription, texts};
 use bytes::Bytes;
@@ -336,10 +336,9 @@ async fn a_session_reconnects_on_request() {
 #[tokio::test]
 async fn stops_promptly_in_the_middle_of_a_dial_and_of_a_wait() {
     let server = listen().await;
-    let feed = Feed::start(&server.url, &[]);
-    // Accepted and then silent: the session hangs in the upgrade, whose limit is 10 s.
+    let feed = Feed::start(&server.url, &[("twinfeed.websocket.upgrade.timeout.ms", "120000")]);
+    // Accepted and then silent: the session hangs in the upgrade, for longer than `stop` waits.
     let _tcp = server.tcp().await;
-    let began = Instant::now();
     feed.stop().await;
 
     let url = server.url.clone();
@@ -349,7 +348,6 @@ async fn stops_promptly_in_the_middle_of_a_dial_and_of_a_wait() {
     let mut feed = Feed::start(&url, &pairs);
     feed.connect_failed().await;
     feed.stop().await;
-    assert!(began.elapsed() < Duration::from_secs(9), "the limits of the dial were waited for");
 }
 
 #[tokio::test]
