@@ -58,7 +58,7 @@ async fn read(
     let tails = kafka::TailReader::warm(kafka, std::slice::from_ref(&target))?;
     let mut records = if rewinds { MANY_RECORDS } else { FEW_RECORDS };
     loop {
-        let read = tails.read_last_timed(vec![target.clone()], records).await.pop().ok_or(kafka::Error::Closed)??;
+        let read = tails.read_last_until_found(target.clone(), records).await?;
         let (mut cursors, found) = (read.cursors, read.tail.records.len());
         if cursors.is_empty() && found >= records && records < MANY_RECORDS {
             records = MANY_RECORDS;

@@ -148,6 +148,28 @@ async fn the_predecessors_commits_behind_another_streams_open_transaction_are_re
     ended.await.expect("ended");
 }
 
+/// The open transaction stalls the read for a part of its timeout, as a slow broker does.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_search_for_the_last_records_never_reports_that_there_are_none() {
+    let target = new_topic("stalled").await;
+    open(&unique("writer"), &target).await.write(records(1, 1, 5)).await.expect("write");
+    let reader = TailReader::warm(&options(), &target).expect("warm");
+    let other = open_transaction_of_another(&target);
+    let stall = Duration::from_millis(options().read_ms_max * 4 / 10);
+    let ended = tokio::task::spawn_blocking(move || {
+        std::thread::sleep(stall);
+        other.commit_transaction(Duration::from_secs(60)).expect("commit");
+    });
+    let stalled = reader.read_last(3).await;
+    ended.await.expect("ended");
+    // On a busy machine the stall can outlast the timeout, and an error is right too.
+    let tail = match stalled {
+        Ok(tail) => tail,
+        Err(_) => reader.read_last(3).await.expect("tail"),
+    };
+    assert_eq!(tail.records.iter().map(|record| record.sequence).collect::<Vec<_>>(), [3, 4, 5]);
+}
+
 #[tokio::test]
 async fn a_transaction_that_does_not_end_fails_the_tail_instead_of_hiding_its_end() {
     let target = new_topic("hanging").await;

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 use super::{
     found::{Tail, TimedTail},
-    reading::{LOOK_BACK_MAX, PartitionReader, STEP_BACK},
+    reading::{PartitionReader, SearchDepth},
 };
 use crate::{
     kafka::{
@@ -31,7 +31,7 @@ type Reply<T> = oneshot::Sender<Vec<Result<T, Error>>>;
 enum Command {
     SetTargets(Vec<Target>),
     Read(Vec<(Target, Vec<(i32, i64)>)>, Reply<TimedTail>),
-    ReadLast { of: Vec<Target>, records: usize, offsets: i64, reply: Reply<TimedTail> },
+    ReadLast { of: Vec<Target>, records: usize, depth: SearchDepth, reply: Reply<TimedTail> },
     EndOffsets(Vec<Target>, Reply<Vec<(i32, i64)>>),
     Probe(oneshot::Sender<bool>),
 }
@@ -89,7 +89,8 @@ impl TailReader {
     }
 
     /// Reads the last `records` records of each stream, or as many as exist. Searches backwards from the end, past the
-    /// records of other streams, for at most 1,000,000 offsets and a few seconds. Otherwise like `read`.
+    /// records of other streams, for at most 1,000,000 offsets or about 256 MiB of each partition. A timeout is an error,
+    /// never a shorter result. Otherwise like `read`.
     pub async fn read_last(&self, of: Vec<Target>, records: usize) -> Vec<Result<Tail, Error>> {
         without_times(self.read_last_timed(of, records).await)
     }
@@ -97,13 +98,19 @@ impl TailReader {
     /// Like `read_last`, with the records' cursors and "complete through" time.
     pub(crate) async fn read_last_timed(&self, of: Vec<Target>, records: usize) -> Vec<Result<TimedTail, Error>> {
         let streams = of.len();
-        self.request(streams, |reply| Command::ReadLast { of, records, offsets: LOOK_BACK_MAX, reply }).await
+        self.request(streams, |reply| Command::ReadLast { of, records, depth: SearchDepth::Usual, reply }).await
+    }
+
+    /// Like `read_last_timed`, but searches all 1,000,000 offsets before it reports that a stream has no record.
+    pub(crate) async fn read_last_until_found(&self, of: Target, records: usize) -> Result<TimedTail, Error> {
+        let command = |reply| Command::ReadLast { of: vec![of], records, depth: SearchDepth::UntilFound, reply };
+        self.request(1, command).await.pop().unwrap_or(Err(Error::Closed))
     }
 
     /// Like `read_last_timed` for one record, but searches only the very end of the partitions.
     pub(crate) async fn read_last_at_end(&self, of: Vec<Target>) -> Vec<Result<TimedTail, Error>> {
         let streams = of.len();
-        self.request(streams, |reply| Command::ReadLast { of, records: 1, offsets: STEP_BACK, reply }).await
+        self.request(streams, |reply| Command::ReadLast { of, records: 1, depth: SearchDepth::AtEnd, reply }).await
     }
 
     /// Returns the end of each stream's partition: the offset after the last record and its marker. Like `read`, it
@@ -181,8 +188,8 @@ fn run(source: &ConsumerSource, mut targets: Vec<Target>, inbox: &Receiver<Comma
                 targets = aimed;
             }
             Ok(Command::Read(from, reply)) => source.answer(from.len(), reply, |reader| reader.read(&from)),
-            Ok(Command::ReadLast { of, records, offsets, reply }) => {
-                source.answer(of.len(), reply, |reader| reader.read_last(&of, records, offsets));
+            Ok(Command::ReadLast { of, records, depth, reply }) => {
+                source.answer(of.len(), reply, |reader| reader.read_last(&of, records, depth));
             }
             Ok(Command::EndOffsets(of, reply)) => source.answer(of.len(), reply, |reader| reader.end_offsets(&of)),
             Ok(Command::Probe(reply)) => {

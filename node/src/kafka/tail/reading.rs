@@ -41,12 +41,43 @@ const SETTLE_PAUSE_MAX: Duration = Duration::from_millis(20);
 const STRAGGLERS_MAX: Duration = Duration::from_millis(1_000);
 
 /// First step back when searching for the last records, in offsets. Each further step is `STEP_GROWTH` times larger.
-pub(super) const STEP_BACK: i64 = 2_048;
+const STEP_BACK: i64 = 2_048;
 const STEP_GROWTH: i64 = 8;
+/// A step grows only to about this size in any partition, so that a slow network can finish it within `read_ms_max`.
+const STEP_BYTES_MAX: u64 = 32 << 20;
 /// Maximum search distance, in offsets: other streams may fill a topic for a year after this stream's last record.
-pub(super) const LOOK_BACK_MAX: i64 = 1_000_000;
-/// Another step back begins only within this fraction (1/n) of `read_ms_max`.
-const LOOK_BACK_SHARE: u32 = 4;
+const LOOK_BACK_MAX: i64 = 1_000_000;
+/// Maximum search distance in one partition, in bytes: a few seconds of reading, for which a takeover can wait.
+const LOOK_BACK_BYTES_MAX: u64 = 256 << 20;
+
+/// How far back a stream's last records are searched. The limits depend only on the topic's content. A limit on time would
+/// make a slow broker look like an empty topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SearchDepth {
+    /// One step.
+    AtEnd,
+    /// Up to the limits on offsets and bytes.
+    Usual,
+    /// Like `Usual`, but the limit on bytes applies only once a record has been found.
+    UntilFound,
+}
+
+impl SearchDepth {
+    /// Returns whether to take another step in a partition, after `found` records and `bytes_read`.
+    fn goes_on(self, found: usize, bytes_read: u64) -> bool {
+        bytes_read < LOOK_BACK_BYTES_MAX || (self == Self::UntilFound && found == 0)
+    }
+
+    fn offsets_max(self) -> i64 {
+        if self == Self::AtEnd { STEP_BACK } else { LOOK_BACK_MAX }
+    }
+}
+
+/// Returns the length of the step that follows one of `step` offsets, which read at most `bytes` of any partition.
+fn next_step(step: i64, bytes: u64) -> i64 {
+    let fitting = step as u64 * STEP_BYTES_MAX / bytes.max(1);
+    fitting.clamp(STEP_BACK as u64, (step * STEP_GROWTH).min(LOOK_BACK_MAX) as u64) as i64
+}
 
 /// A consumer, while one thread reads with it.
 pub(super) struct PartitionReader<'a> {
@@ -65,6 +96,8 @@ struct ReadRange {
     other_cluster: usize,
     /// Number of records from this cluster, of any stream.
     own: usize,
+    /// Size of the keys and values of all records.
+    bytes: u64,
     failed: Option<Error>,
 }
 
@@ -163,16 +196,17 @@ impl<'a> PartitionReader<'a> {
                 section.streams.insert(from[number].0.stream, StreamCursor { number, named, from: next, seen: 0 });
             }
         }
-        self.read_sections(sections.into_values().collect(), &mut tails, deadline);
+        self.read_sections(&mut Vec::from_iter(sections.into_values()), &mut tails, deadline);
         for ((target, _), tail) in from.iter().zip(&mut tails) {
             tail.iter_mut().for_each(|timed| timed.tail.complete(target));
         }
         tails
     }
 
-    /// Searches the last `offsets` offsets of each partition for the last `records` records of each stream.
-    pub(super) fn read_last(&self, of: &[Target], records: usize, offsets: i64) -> Tails {
-        let (began, deadline) = (Instant::now(), self.deadline());
+    /// Searches each partition backwards for the last `records` records of each stream. A step that times out fails its
+    /// streams.
+    pub(super) fn read_last(&self, of: &[Target], records: usize, depth: SearchDepth) -> Tails {
+        let deadline = self.deadline();
         let stream_partitions = self.partitions(of, deadline);
         let bounds = self.bounds(stream_partitions.iter().flatten().flatten().map(KafkaPartition::of), deadline);
         let known = |stream_partitions: &Result<Vec<Target>, Error>| {
@@ -184,11 +218,11 @@ impl<'a> PartitionReader<'a> {
         };
         let mut tails: Tails =
             stream_partitions.iter().map(|partitions| known(partitions).map(|()| TimedTail::default())).collect();
-        let timeout = Duration::from_millis(self.options.read_ms_max) / LOOK_BACK_SHARE;
+        let mut bytes_read: BTreeMap<KafkaPartition, u64> = BTreeMap::new();
         let mut step = STEP_BACK;
         // All partitions go back by the same steps.
         let mut back = 0;
-        while began.elapsed() < timeout {
+        loop {
             let mut sections = BTreeMap::new();
             for (number, target) in of.iter().enumerate() {
                 let (Ok(TimedTail { tail, .. }), Ok(stream_partitions)) = (&tails[number], &stream_partitions[number])
@@ -198,9 +232,10 @@ impl<'a> PartitionReader<'a> {
                 for at in stream_partitions.iter().filter(|_| tail.records.len() < records) {
                     let (topic_partition, named) = (KafkaPartition::of(at), at.number());
                     let Ok((first, end)) = &bounds[&topic_partition] else { continue };
-                    let earliest = *first.max(&(end - offsets));
+                    let earliest = *first.max(&(end - depth.offsets_max()));
                     let (next, start) = ((end - back - step).max(earliest), end - back);
-                    if start > earliest {
+                    let bytes = bytes_read.get(&topic_partition).copied().unwrap_or(0);
+                    if start > earliest && depth.goes_on(tail.records.len(), bytes) {
                         let section = sections
                             .entry(topic_partition.clone())
                             .or_insert_with(|| ReadRange::new(topic_partition.clone(), next, start));
@@ -212,11 +247,16 @@ impl<'a> PartitionReader<'a> {
                 break;
             }
             let mut before: Tails = of.iter().map(|_| Ok(TimedTail::default())).collect();
-            self.read_sections(sections.into_values().collect(), &mut before, deadline);
+            let mut sections: Vec<ReadRange> = sections.into_values().collect();
+            self.read_sections(&mut sections, &mut before, self.deadline());
             for (tail, before) in tails.iter_mut().zip(before) {
                 *tail = std::mem::replace(tail, Err(Error::Closed)).and_then(|tail| Ok(before?.and(tail)));
             }
-            (back, step) = (back + step, step * STEP_GROWTH);
+            back += step;
+            step = next_step(step, sections.iter().map(|section| section.bytes).max().unwrap_or(0));
+            for section in sections {
+                *bytes_read.entry(section.partition).or_default() += section.bytes;
+            }
         }
         for ((target, stream_partitions), tail) in of.iter().zip(&stream_partitions).zip(&mut tails) {
             if let (Ok(TimedTail { tail, .. }), Ok(stream_partitions)) = (tail, stream_partitions) {
@@ -279,13 +319,13 @@ impl<'a> PartitionReader<'a> {
     }
 
     /// Reads these sections and appends their records to the tails.
-    fn read_sections(&self, mut sections: Vec<ReadRange>, tails: &mut Tails, deadline: Instant) {
+    fn read_sections(&self, sections: &mut [ReadRange], tails: &mut Tails, deadline: Instant) {
         if sections.is_empty() {
             return;
         }
         // Get the consumer first: it may be replaced during the read.
         let consumer = self.questions.consumer();
-        let collected = self.collect(&mut sections, tails, deadline);
+        let collected = self.collect(sections, tails, deadline);
         // Stops the fetchers; the next read makes a new assignment.
         drop(consumer.unassign());
         for section in sections {
@@ -408,7 +448,7 @@ fn open_transaction_error(partition: &KafkaPartition, end: &Result<i64, Error>) 
 impl ReadRange {
     fn new(partition: KafkaPartition, next: i64, end: i64) -> Self {
         let streams = HashMap::new();
-        Self { partition, next, end, streams, foreign: 0, other_cluster: 0, own: 0, failed: None }
+        Self { partition, next, end, streams, foreign: 0, other_cluster: 0, own: 0, bytes: 0, failed: None }
     }
 
     fn is_done(&self) -> bool {
@@ -416,6 +456,7 @@ impl ReadRange {
     }
 
     fn take(&mut self, message: &BorrowedMessage<'_>, cluster: u32, records_max: usize, tails: &mut Tails) {
+        self.bytes += (message.key_len() + message.payload_len()) as u64;
         let header = message.headers().and_then(|headers| headers.iter().find(|header| header.key == HEADER_KEY));
         let header = header.and_then(|header| header.value).unwrap_or_default();
         let Some(stamp) = Stamp::decode(header) else {
@@ -476,5 +517,25 @@ impl ReadRange {
             partition: cursor.named,
             offset,
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_grow_until_they_hold_enough_bytes() {
+        assert_eq!(next_step(STEP_BACK, 0), STEP_BACK * STEP_GROWTH);
+        assert_eq!(next_step(10_000, STEP_BYTES_MAX / 2), 20_000);
+        assert_eq!(next_step(10_000, STEP_BYTES_MAX * 100), STEP_BACK);
+    }
+
+    #[test]
+    fn the_size_of_other_records_does_not_hide_a_cursor() {
+        assert!(SearchDepth::Usual.goes_on(0, LOOK_BACK_BYTES_MAX - 1));
+        assert!(!SearchDepth::Usual.goes_on(0, LOOK_BACK_BYTES_MAX));
+        assert!(SearchDepth::UntilFound.goes_on(0, LOOK_BACK_BYTES_MAX));
+        assert!(!SearchDepth::UntilFound.goes_on(1, LOOK_BACK_BYTES_MAX));
     }
 }
