@@ -24,6 +24,8 @@ pub enum Predecessor<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SequenceFields {
     fields: Fields,
+    /// Pointer to the number.
+    number: String,
     /// Pointers to the fields that identify the channel.
     by: Vec<String>,
     names_previous: bool,
@@ -55,6 +57,7 @@ impl SequenceFields {
         let fields = Fields::numbered(number, other, by)?;
         Ok(Self {
             fields,
+            number: number.to_owned(),
             by: by.iter().map(ToString::to_string).collect(),
             names_previous,
             has_ranges: other.is_some(),
@@ -72,6 +75,11 @@ impl SequenceFields {
             None => to,
         };
         Some(SequenceRange { channel, from, to })
+    }
+
+    /// Returns the pointer to the number.
+    pub fn number(&self) -> &str {
+        &self.number
     }
 
     /// Returns the pointers to the fields that identify the channel.

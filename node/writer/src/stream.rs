@@ -510,6 +510,9 @@ impl WriterStream {
             for reported in owner.order.iter_mut().flat_map(|order| order.due_reports(now)) {
                 self.account.numbers(&reported, now);
             }
+            if let Some((why, pointer)) = owner.order.as_mut().and_then(|order| order.due_unnumbered(now)) {
+                self.account.unnumbered(why, pointer, now);
+            }
         }
     }
 }

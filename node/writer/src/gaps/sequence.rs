@@ -8,6 +8,7 @@ mod backfill;
 mod channel;
 mod holes;
 mod standby;
+mod unnumbered;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry},
@@ -23,6 +24,8 @@ use backfill::BackfillState;
 use channel::{SequenceChannel, SequenceStep};
 pub(crate) use holes::SequenceReport;
 use holes::{Hole, SequenceHoles, name};
+pub(crate) use unnumbered::Unnumbered;
+use unnumbered::UnnumberedWatch;
 
 /// Maximum number and bytes of held-back frames. A further frame releases the oldest.
 const WAITING_MAX: usize = 8_192;
@@ -43,6 +46,7 @@ pub(crate) struct SequenceOrder {
     ready: VecDeque<Frame<Payload>>,
     missing: SequenceHoles,
     backfill: BackfillState,
+    unnumbered: UnnumberedWatch,
     /// When a standby last reviewed its holes.
     reviewed_ms: u64,
 }
@@ -69,6 +73,7 @@ impl SequenceOrder {
             ready: VecDeque::new(),
             missing: SequenceHoles::default(),
             backfill: BackfillState::default(),
+            unnumbered: UnnumberedWatch::default(),
             reviewed_ms: 0,
         })
     }
@@ -79,7 +84,11 @@ impl SequenceOrder {
 
     /// Adds the next frame of this node's subscription. [`SequenceOrder::next`] returns it when it is due.
     pub(crate) fn push(&mut self, frame: Frame<Payload>, now_ms: u64) {
-        let Some(range) = self.numbered.range(&frame.payload.bytes) else { return self.pass(frame) };
+        let Some(range) = self.numbered.range(&frame.payload.bytes) else {
+            self.unnumbered.unnumbered(&frame.payload.bytes, self.numbered.number(), now_ms);
+            return self.pass(frame);
+        };
+        self.unnumbered.numbered();
         let is_early = |channel: &SequenceChannel| channel.is_early(range);
         if self.settings.holdback_ms == 0 || !self.channels.get(&range.channel).is_some_and(is_early) {
             self.release(range, frame, now_ms);
@@ -147,6 +156,11 @@ impl SequenceOrder {
     /// Returns the due reports of numbers that neither subscription delivered, or that arrived late.
     pub(crate) fn due_reports(&mut self, now: Now) -> Vec<SequenceReport> {
         self.missing.due_reports(self.settings.lost_wait_ms, now.ms())
+    }
+
+    /// Returns why the messages have no usable number, with the pointer to it, if that is due to be reported.
+    pub(crate) fn due_unnumbered(&mut self, now: Now) -> Option<(Unnumbered, &str)> {
+        Some((self.unnumbered.due_report(now.ms())?, self.numbered.number()))
     }
 
     fn is_waiting(&self, wait: &HeldBackFrame) -> bool {

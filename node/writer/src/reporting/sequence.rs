@@ -3,7 +3,7 @@
 use super::{StreamReporter, bounds};
 use crate::{
     completeness::{GapCause, ReportedGap},
-    gaps::sequence::SequenceReport,
+    gaps::sequence::{SequenceReport, Unnumbered},
     io::Now,
 };
 
@@ -19,6 +19,21 @@ impl StreamReporter {
         let [from, to] = bounds(reported.read_ms.0, reported.read_ms.1);
         let attributes = [("count", reported.count.to_string()), ("numbers", reported.numbers.clone()), from, to];
         self.event(kind, reported.text.clone(), &attributes, now);
+    }
+
+    /// Reports that no sequence numbers are found at `pointer`.
+    pub(crate) fn unnumbered(&mut self, why: Unnumbered, pointer: &str, now: Now) {
+        let text = match why {
+            Unnumbered::TooLarge => format!(
+                "a sequence number at {pointer} is 2^64 or more, so such messages count as having no number and missing ones \
+                 are not reported; use twinfeed.dedup.mode=fields with that field"
+            ),
+            Unnumbered::NotFound { messages } => format!(
+                "no sequence number was found at {pointer} in the last {messages} messages, so missing ones are not \
+                 reported; unless the feed is idle, check that twinfeed.dedup.sequence.field names a whole number below 2^64"
+            ),
+        };
+        self.event("sequence.unreadable", text, &[("pointer", pointer.to_owned())], now);
     }
 
     /// Reports a failed backfill request.

@@ -324,3 +324,25 @@ fn held_back_messages_are_written_when_the_node_stops() {
     fixture.passes(HOLDBACK_MS / 2 - 1);
     assert_eq!(fixture.written, [of_one[0].clone(), of_one[2].clone()]);
 }
+
+#[test]
+fn a_feed_whose_numbers_cannot_be_read_is_reported_once() {
+    let cases = [
+        (r#""u":1844674407370955162N"#, "2^64 or more"),
+        (r#""u":"34028236692093846346337460743176821145N""#, "2^64 or more"),
+        (r#""u":"id-N""#, "no sequence number was found"),
+        (r#""v":N"#, "no sequence number was found"),
+    ];
+    for (field, expected) in cases {
+        let mut fixture = Fixture::new();
+        for n in [1, 2, 6, 7, 8, 9] {
+            let field = field.replace('N', &n.to_string());
+            fixture.deliver_own(&Bytes::from(format!(r#"{{"stream":"s","data":{{{field}}}}}"#)));
+            fixture.passes(2_000);
+        }
+        let events: Vec<&Event> = fixture.events.iter().filter(|event| event.kind == "sequence.unreadable").collect();
+        let [event] = events[..] else { panic!("{field}: {events:?}") };
+        assert!(event.message.contains(expected) && event.attributes["pointer"] == "/data/u", "{event:?}");
+        assert_eq!(fixture.written.len(), 6);
+    }
+}
