@@ -153,6 +153,23 @@ impl<P> Queue<P> {
         Some(waiting.into_record(self.epoch))
     }
 
+    /// Returns generated records, in order, to the end of the queue from which they were just dropped.
+    pub(crate) fn put_back(&mut self, records: Vec<Record<P>>) {
+        let oldest = self.ready.iter().next().map(|waiting| waiting.sequence);
+        let mut front = VecDeque::new();
+        for Record { id, fingerprint, subscription, index, bytes, payload } in records {
+            let frame = Frame { subscription, index, fingerprint, bytes, payload };
+            let record = QueuedRecord { ordinal: NO_ENTRY, sequence: id.sequence, frame };
+            self.ready_bytes += bytes;
+            if oldest.is_some_and(|oldest| id.sequence < oldest) {
+                front.push_back(record);
+            } else {
+                self.ready.push_back(record);
+            }
+        }
+        self.ready.prepend(front);
+    }
+
     pub(crate) fn ready_bytes(&self) -> usize {
         self.ready_bytes
     }

@@ -5,7 +5,7 @@ use crate::member::{MergeInput, Side};
 use crate::queue::NO_ENTRY;
 use crate::slots::SlotSet;
 use crate::window::WindowEntry;
-use crate::{Fingerprint, Frame, SubscriptionId};
+use crate::{Fingerprint, Frame, Record, SubscriptionId};
 
 impl<P> Merge<P> {
     /// Writes a message from another source unless it is already known; returns whether it was queued. If a subscription
@@ -24,6 +24,12 @@ impl<P> Merge<P> {
     /// Writes a record that is not a feed message, so no frame can ever match it.
     pub fn add_generated(&mut self, fingerprint: Fingerprint, bytes: usize, payload: P) {
         self.push(fingerprint, bytes, payload, NO_ENTRY);
+    }
+
+    /// Undoes [`Merge::drop_oldest`] or [`Merge::drop_newest`] for generated records that were just dropped. They must be
+    /// in the order of their sequences.
+    pub fn put_back(&mut self, records: Vec<Record<P>>) {
+        self.queue.put_back(records);
     }
 
     /// Returns whether a record generated now would directly follow the last frame of the owner's subscription.

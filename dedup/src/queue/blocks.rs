@@ -31,11 +31,19 @@ impl<T> Blocks<T> {
     }
 
     pub(super) fn push_back(&mut self, item: T) {
-        if self.last.len() == BLOCK_ITEMS_MAX {
+        if self.last.len() >= BLOCK_ITEMS_MAX {
             self.earlier.push_back(std::mem::replace(&mut self.last, VecDeque::with_capacity(BLOCK_ITEMS_MAX)));
         }
         self.last.push_back(item);
         self.len += 1;
+    }
+
+    /// Puts items before all others.
+    pub(super) fn prepend(&mut self, items: VecDeque<T>) {
+        self.len += items.len();
+        if !items.is_empty() {
+            self.earlier.push_front(items);
+        }
     }
 
     pub(super) fn pop_front(&mut self) -> Option<T> {

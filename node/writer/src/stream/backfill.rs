@@ -13,10 +13,17 @@ impl WriterStream {
     /// the records that follow.
     pub(crate) fn take_events(&mut self, now: Now) -> Vec<Event> {
         let events: Vec<Event> = self.account.take_events().collect();
-        if self.settings.tells_gaps
-            && let StreamPhase::Owner(owner) = &mut self.phase
-        {
-            events.iter().filter(|event| event.concerns_consumers()).for_each(|event| owner.write_notice(event, now));
+        if !self.settings.tells_gaps {
+            return events;
+        }
+        let notices = events.iter().filter(|event| event.concerns_consumers());
+        match &mut self.phase {
+            StreamPhase::Owner(owner) => {
+                self.limit.early_notices.take().iter().for_each(|event| owner.write_notice(event, now));
+                notices.for_each(|event| owner.write_notice(event, now));
+            }
+            StreamPhase::Initialising(_) => notices.for_each(|event| self.limit.early_notices.push(event.clone())),
+            StreamPhase::Standby(_) | StreamPhase::Fenced => {}
         }
         events
     }

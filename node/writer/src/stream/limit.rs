@@ -1,5 +1,7 @@
 //! Enforces a stream's buffer limit while Kafka is down or slow. Every lost message is part of a reported gap.
 
+mod notices;
+
 use super::WriterStream;
 use crate::{
     io::{Now, Output},
@@ -12,6 +14,7 @@ pub(super) struct BufferLimitState {
     /// Reading from the feed is paused.
     is_blocked: bool,
     order: Option<Output>,
+    pub(super) early_notices: notices::EarlyNotices,
 }
 
 impl WriterStream {
@@ -24,6 +27,11 @@ impl WriterStream {
             return self.block(self.held_bytes() > free_from, now);
         }
         self.block(false, now);
+        if let StreamPhase::Owner(owner) = &mut self.phase {
+            let is_newest = self.settings.when_full == WhenFull::DropNewest;
+            let dropped = |received_at_ns| self.account.overflow(received_at_ns);
+            return notices::drop_messages(&mut owner.merge, bytes_max, is_newest, dropped);
+        }
         while self.held_bytes() > bytes_max && self.drop_one() {}
     }
 
@@ -36,7 +44,7 @@ impl WriterStream {
         }
     }
 
-    /// Drops one frame or record. Returns whether there was one.
+    /// Drops one retained frame. Returns whether there was one.
     fn drop_one(&mut self) -> bool {
         let is_newest = self.settings.when_full == WhenFull::DropNewest;
         let dropped = match &mut self.phase {
@@ -44,12 +52,7 @@ impl WriterStream {
             StreamPhase::Standby(standby) => standby.retention.drop_oldest(),
             StreamPhase::Initialising(init) if is_newest => init.retention.drop_newest(None),
             StreamPhase::Initialising(init) => init.retention.drop_oldest(),
-            StreamPhase::Owner(owner) => {
-                let record = if is_newest { owner.merge.drop_newest() } else { owner.merge.drop_oldest() };
-                record.iter().for_each(|record| self.account.overflow(record.payload.received_at_ns));
-                return record.is_some();
-            }
-            StreamPhase::Fenced => return false,
+            StreamPhase::Owner(_) | StreamPhase::Fenced => return false,
         };
         // A frame is not lost if the owner has it too and does not rely on this copy; otherwise only if the owner fails.
         if let Some(dropped) = dropped.as_ref().filter(|dropped| dropped.is_gap) {

@@ -3,13 +3,14 @@
 use twinfeed_dedup::Fingerprint;
 use twinfeed_writer::{
     AssignedRole, Epoch, Input, Output, RelayMessage, StreamSettings, WhenFull,
-    frame::{Frame, FrameKind},
+    event::Event,
+    frame::{FeedEvent, Frame, FrameKind},
     relay::{OwnerMessage, StandbyMessage},
 };
 
 use crate::{
     defaults::{self, STREAM},
-    owner_fixture::OwnerFixture,
+    owner_fixture::{OwnerFixture, nothing},
 };
 
 /// Buffer size for five messages of at most 275 bytes each.
@@ -58,6 +59,70 @@ fn the_oldest_or_newest_messages_are_dropped_and_a_gap_reports_how_many() {
         fixture.written();
         fixture.tick();
         assert_eq!(fixture.report(STREAM).unacked_records, 0);
+    }
+}
+
+/// Overflows the buffer of a stream with a gap topic so many times, each with a `gap`, while Kafka takes nothing.
+fn overflow(fixture: &mut OwnerFixture, when_full: WhenFull, times: u64) {
+    let settings = StreamSettings { buffer_bytes_max: FIVE, when_full, tells_gaps: true, ..defaults::settings() };
+    fixture.give(Input::Configure(Box::new(settings)));
+    fixture.give(defaults::fed(FeedEvent::Opened { subscription: 1, connect_ms: 1 }));
+    for _ in 0..times {
+        fixture.at_ms += 10_000;
+        let at_ms = fixture.at_ms;
+        let frame = |n| Frame {
+            kind: FrameKind::Text,
+            payload: format!("message {at_ms} {n}").into(),
+            received_at_ns: at_ms * 1_000_000,
+        };
+        fixture.give(defaults::fed(FeedEvent::Frames { subscription: 1, frames: (0..20).map(frame).collect() }));
+        fixture.tick();
+    }
+}
+
+/// Writes the backlog, and returns the notices in it and the events that they should report.
+fn notices_and_gaps(fixture: &mut OwnerFixture) -> (Vec<Event>, Vec<Event>) {
+    let gaps = fixture.events("gap").into_iter().cloned().collect();
+    let mut records = Vec::new();
+    while let batch @ [_, ..] = &fixture.flush()[..] {
+        records.extend_from_slice(batch);
+        fixture.written();
+    }
+    assert!(records.is_sorted_by_key(|record| record.sequence));
+    assert!(records.iter().any(|record| !record.is_notice), "the notices have displaced every message");
+    let notices = records.iter().filter(|record| record.is_notice);
+    (notices.map(|record| serde_json::from_slice(&record.payload).expect("an event")).collect(), gaps)
+}
+
+#[test]
+fn a_full_buffer_drops_no_notice() {
+    for when_full in [WhenFull::DropOldest, WhenFull::DropNewest, WhenFull::Spill { bytes_max: 1 }] {
+        let mut fixture = OwnerFixture::new();
+        overflow(&mut fixture, when_full, 10);
+        let (notices, gaps) = notices_and_gaps(&mut fixture);
+        assert!(gaps.len() >= 10, "{when_full:?}: {gaps:?}");
+        assert_eq!(notices, gaps, "{when_full:?}");
+    }
+}
+
+#[test]
+fn the_notices_of_a_long_outage_are_combined_and_still_cover_every_gap() {
+    let period =
+        |event: &Event| ["from_ms", "to_ms"].map(|name| event.attributes[name].parse::<u64>().expect("a time"));
+    for (when_full, has_producer) in
+        [(WhenFull::DropOldest, true), (WhenFull::DropNewest, true), (WhenFull::DropOldest, false)]
+    {
+        let mut fixture = if has_producer { OwnerFixture::new() } else { OwnerFixture::opening() };
+        overflow(&mut fixture, when_full, 600);
+        if !has_producer {
+            fixture.give(defaults::opened(nothing()));
+        }
+        let (notices, gaps) = notices_and_gaps(&mut fixture);
+        assert!(gaps.len() >= 600 && notices.len() < 300, "{} notices of {} gaps", notices.len(), gaps.len());
+        for [from_ms, to_ms] in gaps.iter().map(period) {
+            let is_covered = notices.iter().map(period).any(|notice| notice[0] <= from_ms && to_ms <= notice[1]);
+            assert!(is_covered, "{when_full:?}, {has_producer}: {from_ms} to {to_ms}");
+        }
     }
 }
 
