@@ -23,6 +23,7 @@ use super::{
     report_timeout::StandbyReportTimeout,
     rolling_update::{DueUpdate, RollingUpdates},
     rounds::Rounds,
+    slow_kafka::SlowKafka,
     stagger::Stagger,
 };
 use crate::{
@@ -99,6 +100,7 @@ pub struct Coordinator {
     balance: Balance,
     handovers: Handovers,
     idle: IdleStreams,
+    slow_kafka: SlowKafka,
     timeout: StandbyReportTimeout,
     stagger: Stagger,
     backlogs: Backlogs,
@@ -138,6 +140,7 @@ pub fn coordinator(
         balance: Balance::default(),
         handovers: Handovers::default(),
         idle: IdleStreams::default(),
+        slow_kafka: SlowKafka::default(),
         timeout: StandbyReportTimeout::default(),
         stagger: Stagger::default(),
         backlogs: Backlogs::default(),
@@ -273,6 +276,8 @@ impl Coordinator {
         let mut writers = facts::writers(&state, &self.reports, |writer| self.damping.holds(writer, now_ms));
         self.timeout.mark_timed_out(&mut writers, now_ms);
         self.idle.hold_back_moves(&state, &self.reports, &mut writers, now_ms);
+        self.slow_kafka.observe(&state, &self.reports, |id| self.health.is_up(id, now_ms), now_ms);
+        self.slow_kafka.hold_writers(&state, &self.reports, &mut writers);
         self.await_backlogs(&state, &mut writers, now_ms);
         let is_calm = self.balance.is_calm(&nodes, &writers, now_ms) && self.damping.is_calm(now_ms);
         self.handovers.begin_round();

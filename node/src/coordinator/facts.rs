@@ -152,8 +152,13 @@ fn writer_facts(state: &State, reports: &Reports, id: &WriterId, writer: &Writer
 /// Returns whether the owner is stalled, as opposed to slow. When Kafka is overloaded another owner would be just as
 /// slow, and would have to initialise its producer first.
 pub(super) fn stalls(owner: &WriterReport) -> bool {
+    owner.stalled_ms >= stall_limit_ms(owner)
+}
+
+/// Returns the time without a commit from which this owner is stalled.
+pub(super) fn stall_limit_ms(owner: &WriterReport) -> u64 {
     let slow_ms = (owner.latency_p50_ms * SLOW) as u64;
-    owner.stalled_ms >= slow_ms.clamp(STALLED_MS_MAX, STALLED_SLOWLY_MS_MAX)
+    slow_ms.clamp(STALLED_MS_MAX, STALLED_SLOWLY_MS_MAX)
 }
 
 /// Returns whether the standby could deliver the owner's pending records.

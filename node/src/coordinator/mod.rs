@@ -3,7 +3,8 @@
 //! Every node keeps one `client` stream to the leader. `server` feeds these streams to the `actor`, which runs on every
 //! node but decides only on the leader. `leave` handles a graceful departure. These modules are pure: `failure_detector`
 //! (liveness), `facts` (input of placement), `damping` (holds after a move), `rolling_update` (rolling updates), `balance`
-//! (balancing moves), `handover` (make before break), `idle` (moves of idle streams) and `changes` (report deltas).
+//! (balancing moves), `handover` (make before break), `idle` (moves of idle streams), `slow_kafka` (holds while Kafka is
+//! slow for all) and `changes` (report deltas).
 //!
 //! The same streams replicate the event logs: each end states which events it has and sends those that the other
 //! lacks, so an event arrives as long as one node still has it.
@@ -30,6 +31,7 @@ mod report_timeout;
 mod rolling_update;
 mod rounds;
 mod server;
+mod slow_kafka;
 mod stagger;
 mod watchdog;
 

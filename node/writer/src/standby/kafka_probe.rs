@@ -3,6 +3,9 @@
 //!
 //! The metadata request uses the pre-connected takeover client, so a response shows that a takeover could read and
 //! write there. Normally no request is sent, so a thousand standbys put no load on the brokers.
+//!
+//! A slow response shows that a takeover would be slow too. Responses therefore count only once the owner has been
+//! waiting for longer than a takeover would take at their pace.
 
 /// Time without an ack after which acks are overdue. They normally arrive every commit interval.
 const ACK_OVERDUE_MS: u64 = 500;
@@ -10,6 +13,8 @@ const ACK_OVERDUE_MS: u64 = 500;
 const PROBE_EVERY_MS: u64 = 250;
 /// Time for which a response stays valid.
 const RESPONSE_VALID_MS: u64 = 2_000;
+/// Requests that a takeover sends one after the other, up to its first commit.
+const TAKEOVER_REQUESTS: u64 = 10;
 
 /// The state of a standby's Kafka probe.
 #[derive(Debug, Default)]
@@ -21,16 +26,23 @@ pub(crate) struct KafkaProbe {
     asked: bool,
     /// Times of the first and the last response of an unbroken series of successes.
     answered_ms: Option<(u64, u64)>,
+    /// The longest that a request has taken since acks became overdue.
+    slowest_ms: u64,
 }
 
 impl KafkaProbe {
     /// Notes that the owner has committed, so no probe is needed.
     pub(crate) fn progressed(&mut self, now_ms: u64) {
         self.progress_at_ms = now_ms;
+        self.slowest_ms = 0;
     }
 
     /// Records the result of a request.
     pub(crate) fn answered(&mut self, reached: bool, now_ms: u64) {
+        // The writer's streams share the results, so this may answer another stream's request.
+        if self.asked && self.asked_at_ms > self.progress_at_ms {
+            self.slowest_ms = self.slowest_ms.max(now_ms.saturating_sub(self.asked_at_ms).min(RESPONSE_VALID_MS));
+        }
         self.asked = false;
         self.answered_ms = reached.then(|| (self.answered_ms.map_or(now_ms, |(first, _)| first), now_ms));
     }
@@ -51,8 +63,12 @@ impl KafkaProbe {
         due
     }
 
-    /// Returns for how many milliseconds Kafka has answered every request; 0 while no requests are sent.
+    /// Returns for how many milliseconds Kafka has answered every request; 0 while no requests are sent, and while
+    /// the responses are too slow for a takeover to help.
     pub(crate) fn reached_ms(&self, now_ms: u64) -> u64 {
+        if now_ms.saturating_sub(self.progress_at_ms) < self.slowest_ms * TAKEOVER_REQUESTS {
+            return 0;
+        }
         self.answered_ms.map_or(0, |(first, _)| now_ms.saturating_sub(first))
     }
 
@@ -83,8 +99,27 @@ mod tests {
         assert!(reach.tick(true, 20_000 + PROBE_EVERY_MS));
     }
 
-    /// Records a result and ticks at `now_ms`.
+    #[test]
+    fn slow_responses_count_only_once_the_owner_has_waited_longer_than_a_takeover_would_take() {
+        let first_reached_at_ms = |response_ms: u64| {
+            let mut reach = KafkaProbe::default();
+            let mut response_at_ms = None;
+            (0..60_000).step_by(10).find(|&now_ms| {
+                if response_at_ms == Some(now_ms) {
+                    reach.answered(true, now_ms);
+                }
+                if reach.tick(true, now_ms) {
+                    response_at_ms = Some(now_ms + response_ms);
+                }
+                reach.reached_ms(now_ms) > 0
+            })
+        };
+        assert_eq!([10, 400, 900].map(first_reached_at_ms), [Some(530), Some(4_000), Some(9_000)]);
+    }
+
+    /// Records an immediate result and ticks at `now_ms`.
     fn answered(reach: &mut KafkaProbe, reached: bool, now_ms: u64) {
+        reach.asked_at_ms = now_ms;
         reach.answered(reached, now_ms);
         reach.tick(true, now_ms);
     }
