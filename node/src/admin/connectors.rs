@@ -201,7 +201,8 @@ impl Admin {
         caller.access(name)?;
         let subject = Subject::connector(name);
         let has_failed = |snapshot: &ClusterSnapshot| {
-            find_connector(snapshot, name).is_ok_and(|now| Condition::of(snapshot, now).state == ConnectorState::Failed)
+            let condition = find_connector(snapshot, name).map(|now| Condition::of(snapshot, now));
+            condition.is_ok_and(|it| it.state == ConnectorState::Failed && !restart::awaits_correction(&it))
         };
         if target == TargetState::Running && has_failed(&self.confirmed_snapshot().await?) {
             let request = RequestKey { id: request_id, digest: request_digest(&("resume", name)) };

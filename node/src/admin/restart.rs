@@ -25,12 +25,24 @@ pub(super) enum UnsafeRestart {
     OnlyStandbyReads { standby: String },
 }
 
+/// Returns whether the owner holds pending messages, still reads the feed, and has yet to apply the stored configuration.
+/// If it has failed, that configuration may be the correction under which it writes them.
+pub(super) fn awaits_correction(condition: &Condition<'_>) -> bool {
+    condition.owner().is_some_and(|owner| {
+        owner.is_older_than(condition.connector.configured) && owner.subscription.connected && owner.unacked_records > 0
+    })
+}
+
 /// Chooses how to carry out a restart that is not forced.
 ///
 /// # Errors
 /// When it could lose messages: a restarting standby discards its retained messages, which may be the only copy.
 pub(super) fn choose(snapshot: &ClusterSnapshot, connector: &Connector) -> Result<Restart, UnsafeRestart> {
     let condition = Condition::of(snapshot, connector);
+    let has_standby = condition.assignment().is_some_and(|now| now.standby.is_some());
+    if condition.state == ConnectorState::Failed && has_standby && awaits_correction(&condition) {
+        return Ok(Restart::Rolling);
+    }
     let running = connector.target == TargetState::Running && condition.state != ConnectorState::Failed;
     let Some(now) = condition.assignment().filter(|_| running) else { return Ok(Restart::AtOnce) };
     let Some(standby) = now.standby else { return Ok(Restart::AtOnce) };
@@ -56,6 +68,20 @@ pub(super) fn choose(snapshot: &ClusterSnapshot, connector: &Connector) -> Resul
 mod tests {
     use super::*;
     use crate::health::condition_test::{Case, OWNER, STANDBY};
+
+    #[test]
+    fn a_failed_connector_keeps_its_backlog_if_its_owner_has_yet_to_apply_a_correction() {
+        let mut case = Case::new();
+        let owner = case.report(OWNER);
+        owner.failed = Some("no JSON".to_owned());
+        owner.trouble = Some("no JSON".to_owned());
+        owner.unacked_records = 28;
+        assert_eq!(choose(&case.snapshot, case.connector()), Ok(Restart::AtOnce));
+        case.configure();
+        assert_eq!(choose(&case.snapshot, case.connector()), Ok(Restart::Rolling));
+        case.lose_feed(OWNER);
+        assert_eq!(choose(&case.snapshot, case.connector()), Ok(Restart::AtOnce), "its subscription must be reopened");
+    }
 
     #[test]
     fn a_restart_is_refused_where_the_standby_may_hold_the_only_copy() {

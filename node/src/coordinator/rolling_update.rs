@@ -70,7 +70,7 @@ impl RollingUpdates {
                     PendingUpdate { revision, standby, may_resubscribe, ..PendingUpdate::default() }
                 }
             };
-            let carries = wait.standby_carries(&pair, now_ms) || may_fix_failed_owner(&pair);
+            let carries = wait.standby_carries(&pair, now_ms);
             if carries || wait.is_wait_pointless(&pair, now_ms) {
                 due.push(DueUpdate { connector: connector.clone(), revision, restart_both: !carries });
             }
@@ -99,10 +99,11 @@ impl PendingUpdate {
     /// Returns whether the standby's subscription delivers everything still wanted while the owner's reconnects.
     fn standby_carries(&mut self, pair: &StreamHealth<'_>, now_ms: u64) -> bool {
         let is_aligned = |owner: &WriterReport| owner.aligned && owner.standby == pair.assignment.standby;
-        let is_aligned = both_work(pair) && pair.owner.is_some_and(is_aligned);
+        let may_fix = may_fix_failed_owner(pair);
+        let is_aligned = (both_work(pair) || may_fix) && pair.owner.is_some_and(is_aligned);
         self.aligned_since_ms = is_aligned.then(|| self.aligned_since_ms.unwrap_or(now_ms));
         let stays_aligned = self.aligned_since_ms.is_some_and(|since_ms| now_ms >= since_ms + ALIGNED_MS_MIN);
-        (pair.is_redundant() && standby_works(pair)) || (self.may_resubscribe && stays_aligned)
+        (pair.is_redundant() && standby_works(pair)) || ((self.may_resubscribe || may_fix) && stays_aligned)
     }
 
     /// Returns whether further waiting is pointless.
@@ -128,11 +129,11 @@ impl PendingUpdate {
     }
 }
 
-/// Returns whether the owner has failed and the standby is aligned. Pending records are then retried under the new
-/// configuration.
+/// Returns whether the owner has failed and the standby reads the feed. Such a stream is never redundant, so alignment
+/// suffices. Pending records are then retried under the new configuration.
 fn may_fix_failed_owner(pair: &StreamHealth<'_>) -> bool {
     let reads = |standby: &WriterReport| standby.subscription.connected;
-    let has_failed = |owner: &WriterReport| owner.failed.is_some() && owner.aligned;
+    let has_failed = |owner: &WriterReport| owner.failed.is_some();
     pair.owner.is_some_and(has_failed) && pair.current_standby().is_some_and(reads)
 }
 
@@ -188,22 +189,19 @@ mod tests {
 
     /// Records that the owner cannot write keep the standby from being redundant, and the new configuration may fix them.
     #[test]
-    fn a_failed_owner_applies_the_update_as_soon_as_the_standby_is_aligned() {
-        let failed = |owner: &mut WriterReport| {
-            (owner.failed, owner.delivering, owner.redundant) = (Some("no JSON".to_owned()), false, false);
-            (owner.unacked_records, owner.aligned) = (5, true);
+    fn a_failed_owner_applies_the_update_once_the_standby_stays_aligned() {
+        let due = |is_aligned: fn(u64) -> bool, standby_reads: bool| {
+            first_due(URL, |owner, standby, seconds| {
+                (owner.failed, owner.delivering) = (Some("no JSON".to_owned()), false);
+                (owner.unacked_records, owner.aligned) = (5, is_aligned(seconds));
+                standby.subscription.connected = standby_reads;
+            })
         };
-        assert_eq!(due(|owner, _| failed(owner)), Some(false));
-        let not_matched = |owner: &mut WriterReport, _: &mut WriterReport| {
-            failed(owner);
-            owner.aligned = false;
-        };
-        assert_eq!(due(not_matched), None, "no subscription would carry the stream meanwhile");
-        let no_line = |owner: &mut WriterReport, standby: &mut WriterReport| {
-            failed(owner);
-            standby.subscription.connected = false;
-        };
-        assert_eq!(due(no_line), None);
+        assert_eq!(due(|_| true, true), Some((2, false)));
+        let realigned = |seconds| seconds == 0 || seconds >= 4;
+        assert_eq!(due(realigned, true), Some((6, false)), "at first the report describes the former connection");
+        assert_eq!(due(|_| false, true), None, "no subscription would carry the stream meanwhile");
+        assert_eq!(due(|_| true, false), None);
     }
 
     /// Returns the seconds until an update without redundancy is due, and whether it reopens both. The update changed

@@ -157,7 +157,10 @@ impl Writer {
             Input::Resumes { stream, since_ms } => self.with(stream, now, |stream, _| stream.resumes(since_ms)),
             Input::TopicPause { .. } => {}
             Input::Configure(settings) => self.configure(*settings, now),
-            Input::Revise { stream, revision } => self.with(stream, now, |stream, _| stream.revise(revision)),
+            Input::Revise { stream, revision } => {
+                self.with(stream, now, |stream, _| stream.revise(revision));
+                self.retry_failed(stream, now);
+            }
             Input::Feeds { stream, feeds } => self.with(stream, now, |stream, _| stream.set_feeds(feeds)),
             Input::Resubscribes(stream) => self.with(stream, now, |stream, _| stream.resubscribes()),
             Input::Retarget { stream, topic } => self.retarget(stream, topic, now),

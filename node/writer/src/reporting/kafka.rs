@@ -32,6 +32,17 @@ impl StreamReporter {
         self.set_trouble(Some(text));
     }
 
+    /// Withdraws a refusal that concerned the former configuration. A restart discards the backlog of a failed stream, so
+    /// one that has just been corrected must not count as failed.
+    pub(crate) fn forget_refusal(&mut self, now: Now) {
+        if self.refused_since_ms.is_some() {
+            self.refused_since_ms = Some(now.ms());
+            self.kafka_failed = None;
+            self.settle_failure();
+            self.set_trouble(None);
+        }
+    }
+
     pub(super) fn set_trouble(&mut self, text: Option<&str>) {
         self.kafka.trouble = text.map(str::to_owned);
         self.publish_trouble();

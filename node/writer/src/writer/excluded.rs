@@ -80,6 +80,13 @@ impl ExcludedStreams {
         excluded.state = ExclusionState::Waits { until_ms };
     }
 
+    /// Makes the lookup of a waiting stream due now.
+    pub(super) fn end_backoff(&mut self, id: StreamId) {
+        if let Some(ExcludedStream { state: ExclusionState::Waits { until_ms }, .. }) = self.streams.get_mut(&id) {
+            *until_ms = 0;
+        }
+    }
+
     /// Returns the stream's backoff state.
     pub(super) fn backoff(&mut self, id: StreamId) -> &mut ProducerBackoff {
         self.paces.entry(id).or_default()

@@ -37,7 +37,9 @@ impl Writer {
     }
 
     pub(super) fn configure(&mut self, settings: StreamSettings, now: Now) {
-        self.with(settings.stream, now, |stream, _| stream.configure(settings, now));
+        let id = settings.stream;
+        self.with(id, now, |stream, _| stream.configure(settings, now));
+        self.retry_failed(id, now);
         self.update_commit_interval();
     }
 

@@ -81,6 +81,15 @@ impl Writer {
         self.with(id, now, |stream, _| stream.account.quarantine(failure, has_others, now));
     }
 
+    /// Retries a refused stream at once under its new configuration, which may have removed the cause.
+    pub(super) fn retry_failed(&mut self, id: StreamId, now: Now) {
+        if self.excluded.contains(id) {
+            self.with(id, now, |stream, _| stream.account.forget_refusal(now));
+            self.excluded.end_backoff(id);
+            self.request_lookups(now);
+        }
+    }
+
     /// Returns a stream to the shared batches, as the producer may write to its topic.
     pub(super) fn rejoin_shared_batches(&mut self, id: StreamId, now: Now) {
         self.excluded.remove(id);

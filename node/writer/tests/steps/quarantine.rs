@@ -208,3 +208,27 @@ fn a_stream_with_a_new_topic_waits_for_the_lookup_and_the_others_do_not() {
     assert_eq!(written, [(SECOND_STREAM.0, 4), (SECOND_STREAM.0, 5)]);
     assert_eq!((&*fixture.report(SECOND_STREAM).tally.topic, fixture.openings()), ("next", 0));
 }
+
+#[test]
+fn a_failed_stream_is_retried_at_once_under_a_new_configuration_and_no_longer_counts_as_failed() {
+    let revised = || Input::Revise { stream: STREAM, revision: 9 };
+    let configured = || Input::Configure(Box::new(defaults::settings()));
+    for change in [revised(), configured()] {
+        let mut fixture = OwnerFixture::new();
+        fixture.frames(STREAM, 28);
+        while fixture.report(STREAM).failed.is_none() {
+            fixture.tick_for(50, || Ok(nothing()));
+            if !fixture.flush().is_empty() {
+                fixture.refused(&[STREAM], true, Remedy::Operator);
+            }
+        }
+        fixture.outputs.clear();
+        fixture.give(change);
+        assert_eq!((&fixture.report(STREAM).failed, &fixture.report(STREAM).trouble), (&None, &None));
+        assert_eq!(fixture.count_outputs(|output| matches!(output, Output::Find(_))), 1);
+        fixture.give(Input::Found(TopicLookups { streams: vec![(STREAM, Ok(nothing()))] }));
+        assert_eq!(fixture.flush().len(), 28);
+        fixture.written();
+        assert!(fixture.report(STREAM).delivering);
+    }
+}
