@@ -52,9 +52,9 @@ pub enum LedgerBug {
     RedundantWithoutClaim,
 }
 
-/// A change to a merge that tests the ledger. It has no effect without the feature `faults`.
+/// A change to a merge that tests the ledger.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-#[cfg_attr(not(feature = "faults"), allow(unreachable_pub, reason = "public only where a bug can be chosen"))]
+#[cfg(feature = "faults")]
 #[non_exhaustive]
 pub struct Experiment {
     /// The rule to remove.

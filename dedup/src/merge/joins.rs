@@ -133,8 +133,7 @@ impl<P> Merge<P> {
         if !self.has_reference(side) {
             return self.find_continuation(side);
         }
-        // A subscription that is still subscribing lacks channels, and their snapshots are yet to come.
-        if self.members.iter().flatten().any(|member| member.live && member.is_subscribing(self.now_ms)) {
+        if self.is_any_subscribing(self.now_ms) {
             return None;
         }
         let other = self.compare_with(side, ReferenceSource::Other)?;
@@ -146,6 +145,11 @@ impl<P> Merge<P> {
         };
         let found = by_content.or_else(|| self.find_quiet_cut(side, &other));
         found.or_else(|| Some(Alignment { is_live: true, ..self.find_unordered_cut(side)? }))
+    }
+
+    /// Returns whether a live subscription may lack channels at this time, whose snapshots are then yet to come.
+    pub(super) fn is_any_subscribing(&self, at_ms: u64) -> bool {
+        self.members.iter().flatten().any(|member| member.live && member.is_subscribing(at_ms))
     }
 
     /// Returns a random alignment now and then, for an experiment.
@@ -180,6 +184,9 @@ impl<P> Merge<P> {
         }
         // The last frames can still be written in order, and are no second preamble if their kind is new to the stream.
         let last = with.joiner.iter().rev().take_while(|sample| !self.window.has(sample.fingerprint));
+        // What arrived before the reference's preamble is older than its snapshots.
+        let preamble = with.reference.iter().take_while(|past| Some(past.at_ms) < other.ready_ms()).last();
+        let last = last.filter(|sample| preamble.is_none_or(|past| sample.at_ms > past.at_ms + SKEW_MS));
         let missing = last.filter(|sample| self.written_kinds.lacks(sample.shape)).map(|sample| sample.fingerprint);
         // The reference cannot account for the newest control messages yet, so they are held like any later ones.
         let is_accounted_for = |sample: &FrameSample| !other.has_marks || sample.at_ms + SKEW_MS <= other.alive_ms;
