@@ -15,7 +15,9 @@ impl StreamReporter {
             self.count_gap(now);
         }
         let gap = ReportedGap::new(reported.read_ms.0, reported.read_ms.1, GapCause::MissingNumbers);
-        self.gaps.add(ReportedGap { filled: !reported.is_gap, ..gap }, 0);
+        if reported.is_gap || reported.is_filled {
+            self.gaps.add(ReportedGap { filled: reported.is_filled, ..gap }, 0);
+        }
         let [from, to] = bounds(reported.read_ms.0, reported.read_ms.1);
         let attributes = [("count", reported.count.to_string()), ("numbers", reported.numbers.clone()), from, to];
         self.event(kind, reported.text.clone(), &attributes, now);

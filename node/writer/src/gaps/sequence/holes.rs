@@ -34,6 +34,8 @@ pub(super) struct Hole {
 pub(crate) struct SequenceReport {
     /// True: messages are missing. False: messages that were reported missing have arrived.
     pub(crate) is_gap: bool,
+    /// No number is missing any more between these receive times.
+    pub(crate) is_filled: bool,
     pub(crate) text: String,
     /// Such as `BTCUSDT 5 to 11, ETHUSDT 7`.
     pub(crate) numbers: String,
@@ -190,6 +192,7 @@ impl SequenceHoles {
         }
         let lost = self.lost.due(now_ms).map(|(count, numbers, read_ms)| SequenceReport {
             is_gap: true,
+            is_filled: false,
             text: format!(
                 "no subscription has delivered these sequence numbers: {numbers}; their messages were sent {}",
                 between(read_ms.0, read_ms.1)
@@ -200,6 +203,7 @@ impl SequenceHoles {
         });
         let late = self.late.due(now_ms).map(|(count, numbers, read_ms)| SequenceReport {
             is_gap: false,
+            is_filled: self.holes.values().all(|hole| hole.read_ms.1 < read_ms.0 || hole.read_ms.0 > read_ms.1),
             text: format!("sequence numbers reported missing have arrived and are written out of order: {numbers}"),
             numbers,
             count,
@@ -293,6 +297,18 @@ mod tests {
         assert_eq!(reported(&mut missing, 60_000), [(false, 2, "btc 9, btc 5".to_owned())]);
         missing.fill(range(1, 20));
         assert_eq!(reported(&mut missing, 120_000), []);
+    }
+
+    #[test]
+    fn a_gap_is_filled_only_when_all_its_numbers_have_arrived() {
+        let mut missing = SequenceHoles::default();
+        missing.push((1, 5), hole(9, 0));
+        missing.due_reports(WAIT_MS, WAIT_MS);
+        for (arrived, now_ms, is_filled) in [(range(5, 7), 60_000, false), (range(8, 9), 120_000, true)] {
+            missing.fill(arrived);
+            let reports = missing.due_reports(WAIT_MS, now_ms);
+            assert_eq!(reports.iter().map(|report| report.is_filled).collect::<Vec<_>>(), [is_filled]);
+        }
     }
 
     #[test]
