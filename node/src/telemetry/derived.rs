@@ -222,12 +222,6 @@ const FAMILIES: &[Family] = &[
         },
     ),
     family(
-        "complete_through_timestamp_seconds",
-        "Unix time before which every message is in Kafka or in a reported gap; absent while it is unknown",
-        MetricType::Gauge,
-        |report| owner(report, || after_zero(one(Value::Gauge(report.tally.complete_through_ms() as f64 / 1e3)))),
-    ),
-    family(
         "end_to_end_latency_seconds",
         "Time from reading the first copy of a message to its commit",
         MetricType::Histogram,
@@ -279,10 +273,29 @@ impl Collector for Derived {
             let labels = vec![("connector", &*report.tally.connector), ("node", self.node_name.as_str())];
             sample(metric.encode_family(&labels)?, &Value::Gauge(1.0))?;
         }
+        completeness(&mut encoder, &facts)?;
         health(&mut encoder, &self.risks())?;
         tasks::encode(&mut encoder, &self.tasks.get().map(|source| source()).unwrap_or_default())?;
         cluster(&mut encoder, &facts)
     }
+}
+
+/// Maximum number of streams for which a node exports its "complete through" time. It bounds the size of a scrape.
+const LEAST_COMPLETE_MAX: usize = 100;
+
+fn completeness(encoder: &mut DescriptorEncoder<'_>, facts: &Facts) -> Result<(), Error> {
+    let help =
+        "Unix time before which every message is in Kafka or in a reported gap, for the 100 streams with the oldest";
+    let mut metric = encoder.encode_descriptor("complete_through_timestamp_seconds", help, None, MetricType::Gauge)?;
+    let owned = facts.streams.iter().filter(|report| report.role == Role::Owner);
+    let mut times: Vec<_> =
+        owned.map(|report| (report.tally.complete_through_ms(), &*report.tally.connector)).collect();
+    times.retain(|(through_ms, _)| *through_ms > 0);
+    times.sort_unstable();
+    for (through_ms, connector) in times.into_iter().take(LEAST_COMPLETE_MAX) {
+        sample(metric.encode_family(&vec![("connector", connector)])?, &Value::Gauge(through_ms as f64 / 1e3))?;
+    }
+    Ok(())
 }
 
 fn health(encoder: &mut DescriptorEncoder<'_>, risks: &Risks) -> Result<(), Error> {
