@@ -123,7 +123,9 @@ pub(crate) fn data_directories_are_opened_and_deliver() {
     }
     let gap = || admin.events().ok()?.into_iter().find(|event| event.kind == "gap" && event.connector == "trades");
     let gap = wait_for("a gap", DEADLINE, gap).unwrap();
-    assert_eq!(gap.attributes["from_ms"], received_ms.to_string(), "the gap starts at the old release's last record");
+    // That record states no "complete through" time, so the gap starts 4 s earlier.
+    let from_ms = received_ms - 4_000;
+    assert_eq!(gap.attributes["from_ms"], from_ms.to_string(), "the old release's last record bounds the gap");
 
     for name in ["quotes", "resting"] {
         admin.resume(name).unwrap();
