@@ -151,7 +151,8 @@ impl Ledger {
     /// resumes from a cursor, or had that claim under the former owner.
     pub(crate) fn link(&mut self, id: SubscriptionId, now_ms: u64) {
         if !self.has_begun() {
-            self.start_ms = now_ms;
+            // Published at once, so that a successor has a time to continue from.
+            (self.start_ms, self.committed_ms) = (now_ms, Some(now_ms));
         }
         let reported_ms = self.reported_ms.map(|to_ms| to_ms.min(now_ms));
         self.close_report();
@@ -388,3 +389,7 @@ impl Ledger {
         cfg!(feature = "faults") && self.bug == Some(bug)
     }
 }
+
+#[cfg(test)]
+#[path = "ledger_test.rs"]
+mod tests;

@@ -1,0 +1,79 @@
+//! Tests of the ledger's rule, with two subscriptions and explicit marks.
+
+use super::*;
+
+const FIRST: SubscriptionId = SubscriptionId(1);
+const SECOND: SubscriptionId = SubscriptionId(2);
+
+/// Returns a ledger whose stream began at 1,000 with the first subscription.
+fn begun() -> Ledger {
+    let mut ledger = Ledger::default();
+    ledger.open(FIRST, 1_000);
+    ledger.link(FIRST, 1_000);
+    ledger
+}
+
+fn prove_alive(ledger: &mut Ledger, id: SubscriptionId, at_ms: u64) {
+    ledger.alive(id, 0, at_ms);
+    ledger.decided(id, 0);
+    ledger.update(Position { now_ms: at_ms, assigned: 0 });
+    ledger.committed(0);
+}
+
+fn bounds(ledger: &mut Ledger) -> Vec<(u64, u64)> {
+    ledger.take_gaps().iter().map(|gap| (gap.from_ms, gap.to_ms)).collect()
+}
+
+#[test]
+fn a_successor_has_a_time_to_continue_from_before_any_mark() {
+    assert_eq!(begun().complete_through_ms(), Some(1_000));
+}
+
+#[test]
+fn a_mark_counts_once_its_frames_are_decided_and_committed() {
+    let mut ledger = begun();
+    ledger.alive(FIRST, 3, 5_000);
+    for (decided, committed, through_ms) in [(2, 2, 1_000), (3, 2, 1_000), (3, 3, 5_000)] {
+        ledger.decided(FIRST, decided);
+        ledger.update(Position { now_ms: 6_000, assigned: decided });
+        ledger.committed(committed);
+        assert_eq!(ledger.complete_through_ms(), Some(through_ms));
+    }
+}
+
+#[test]
+fn claims_join_only_if_the_first_is_alive_when_the_second_takes_effect() {
+    for (alive_ms, gaps) in [(9_000, vec![]), (8_999, vec![(8_999, 9_000)])] {
+        let mut ledger = begun();
+        ledger.open(SECOND, 4_900);
+        ledger.subscribed(SECOND, 5_000, Confirmation::SeveralRequests);
+        prove_alive(&mut ledger, FIRST, alive_ms);
+        assert_eq!(ledger.can_continue(SECOND), gaps.is_empty());
+        ledger.set_closed(FIRST, true);
+        prove_alive(&mut ledger, SECOND, 20_000);
+        assert_eq!((bounds(&mut ledger), ledger.complete_through_ms()), (gaps, Some(20_000)));
+    }
+}
+
+#[test]
+fn a_discarded_frame_is_a_gap_if_no_other_claim_covers_it() {
+    let mut ledger = begun();
+    prove_alive(&mut ledger, FIRST, 2_000);
+    ledger.discarded(FIRST, 3_000);
+    prove_alive(&mut ledger, FIRST, 4_000);
+    assert_eq!(bounds(&mut ledger), [(2_000, 3_000)]);
+}
+
+#[test]
+fn a_gap_whose_end_is_unknown_is_extended_while_records_are_written() {
+    let mut ledger = Ledger::default();
+    ledger.continue_from(1_000);
+    ledger.open(SECOND, 2_000);
+    let position = Position { now_ms: 2_000, assigned: 0 };
+    ledger.update(position);
+    ledger.before_writing(Some(SECOND), position);
+    for now_ms in [3_000, 6_000, 60_000] {
+        ledger.update(Position { now_ms, assigned: 5 });
+    }
+    assert_eq!(bounds(&mut ledger), [(1_000, 2_000), (2_000, 6_000)]);
+}
