@@ -379,3 +379,7 @@ async fn delay_dials(until: &mut watch::Receiver<Instant>, waits: impl Fn(Durati
 fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
+
+#[cfg(test)]
+#[path = "session_test.rs"]
+mod tests;
