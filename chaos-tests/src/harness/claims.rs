@@ -1,7 +1,7 @@
 //! What the records of one stream claim about its completeness. The headers are decoded here as docs/records.md describes
 //! them, and not with the product's code, so that an error in that code cannot hide itself.
 
-use std::ops::Range;
+use std::{collections::BTreeSet, ops::Range};
 
 use serde::Deserialize;
 
@@ -24,7 +24,9 @@ pub struct CompletenessClaims {
     /// The earliest receive time of a record with a claim.
     started_ms: Option<u64>,
     complete_through_ms: u64,
-    gaps: Vec<ClaimedGap>,
+    /// The bounds of all listed gaps, and of those that were withdrawn because their messages have been written since.
+    listed: BTreeSet<(u64, u64)>,
+    filled: BTreeSet<(u64, u64)>,
     malformed: Option<String>,
 }
 
@@ -33,6 +35,8 @@ pub struct CompletenessClaims {
 struct ClaimedGap {
     from_ms: u64,
     to_ms: u64,
+    #[serde(default)]
+    filled: bool,
 }
 
 impl CompletenessClaims {
@@ -51,9 +55,16 @@ impl CompletenessClaims {
         self.complete_through_ms = self.complete_through_ms.max(big_endian(&stamp[COMPLETE_THROUGH_MS_AT]));
         if flags & AFTER_GAP != 0 {
             match serde_json::from_slice::<Vec<ClaimedGap>>(header(record, "tf.gap").unwrap_or_default()) {
-                Ok(gaps) => self.gaps.extend(gaps),
+                Ok(gaps) => self.add_gaps(&gaps),
                 Err(error) => self.malformed = Some(format!("a record after a gap has no valid `tf.gap`: {error}")),
             }
+        }
+    }
+
+    fn add_gaps(&mut self, gaps: &[ClaimedGap]) {
+        for gap in gaps {
+            let bounds = if gap.filled { &mut self.filled } else { &mut self.listed };
+            bounds.insert((gap.from_ms, gap.to_ms));
         }
     }
 
@@ -62,9 +73,9 @@ impl CompletenessClaims {
         self.started_ms.map(|_| self.complete_through_ms)
     }
 
-    /// Returns the bounds of the listed gaps.
+    /// Returns the bounds of the listed gaps that were not filled.
     pub fn gaps(&self) -> Vec<(u64, u64)> {
-        self.gaps.iter().map(|gap| (gap.from_ms, gap.to_ms)).collect()
+        self.listed.difference(&self.filled).copied().collect()
     }
 
     /// Describes a header that could not be decoded.
@@ -76,10 +87,10 @@ impl CompletenessClaims {
     pub fn is_called_complete(&self, sent_ms: u64) -> bool {
         let is_claimed = self.started_ms.is_some_and(|started_ms| started_ms <= sent_ms)
             && sent_ms + LATENCY_SLACK_MS <= self.complete_through_ms;
-        let contains = |gap: &ClaimedGap| {
-            gap.from_ms <= sent_ms + LATENCY_SLACK_MS && sent_ms <= gap.to_ms.saturating_add(LATENCY_SLACK_MS)
+        let contains = |&(from_ms, to_ms): &(u64, u64)| {
+            from_ms <= sent_ms + LATENCY_SLACK_MS && sent_ms <= to_ms.saturating_add(LATENCY_SLACK_MS)
         };
-        is_claimed && !self.gaps.iter().any(contains)
+        is_claimed && !self.listed.difference(&self.filled).any(contains)
     }
 }
 

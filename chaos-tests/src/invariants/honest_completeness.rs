@@ -79,6 +79,8 @@ mod tests {
         assert_eq!(with_gaps(r#"[{"from_ms":9000,"to_ms":11000},{"from_ms":11000,"to_ms":14000}]"#), None);
         assert!(with_gaps(r#"[{"from_ms":11000,"to_ms":14000}]"#).is_some());
         assert!(with_gaps(r#"[{"from_ms":9000,"to_ms":10500},{"from_ms":12500,"to_ms":14000}]"#).is_some());
+        let filled = r#"[{"from_ms":9000,"to_ms":14000},{"from_ms":9000,"to_ms":14000,"filled":true}]"#;
+        assert!(with_gaps(filled).is_some());
         assert!(with_gaps("").is_some_and(|text| text.contains("tf.gap")));
     }
 
