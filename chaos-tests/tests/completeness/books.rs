@@ -13,6 +13,8 @@ use crate::{
 const PACED: (&str, &str) = ("twinfeed.websocket.messages.per.second", "5");
 /// Updates per second, of all books together.
 const UPDATE_RATE: f64 = 100.0;
+/// Until the kill only the first books have updates, so that a connection looks complete long before it has subscribed.
+const BUSY_BOOKS: usize = 3;
 
 /// The snapshots of a connection that subscribes slowly come among the updates of its earlier books.
 pub(crate) fn reset_with_paced_subscriptions(reset: Path) -> Result<()> {
@@ -30,6 +32,7 @@ pub(crate) fn reset_with_paced_subscriptions(reset: Path) -> Result<()> {
 pub(crate) fn kill_after_creation() -> Result<()> {
     let mut private = PrivateCluster::start(3)?;
     let stream = Stream::create(&private.addresses, acknowledged_books(), &[PACED, ACKNOWLEDGED])?;
+    stream.exchange().options.symbols.truncate(BUSY_BOOKS);
     stream.exchange().start_flow(UPDATE_RATE);
     kill_as_soon_as_redundant(&mut private, &stream)
 }
@@ -38,6 +41,7 @@ pub(crate) fn kill_after_creation() -> Result<()> {
 pub(crate) fn kill_after_reset() -> Result<()> {
     let mut private = PrivateCluster::start(3)?;
     let stream = Stream::flowing(&private.addresses, acknowledged_books(), &[PACED, ACKNOWLEDGED], UPDATE_RATE)?;
+    stream.exchange().options.symbols.truncate(BUSY_BOOKS);
     stream.reset(Path::Secondary)?;
     stream.wait_until("a stream at risk", || stream.status().is_some_and(|status| status.at_risk))?;
     kill_as_soon_as_redundant(&mut private, &stream)
@@ -52,6 +56,7 @@ fn kill_as_soon_as_redundant(private: &mut PrivateCluster, stream: &Stream) -> R
     let subscribed =
         Path::BOTH.map(|path| stream.exchange().current(path).map_or(0, |connection| connection.subscriptions.len()));
     private.cluster.kill(&status.owner)?;
+    stream.exchange().options.symbols = acknowledged_books().symbols;
     stream.wait_until("a new owner", || stream.status().is_some_and(|now| now.epoch > status.epoch))?;
     stream.wait_progress()?;
     let books = stream.subscriptions.get();

@@ -89,7 +89,7 @@ const FULL: &[Test] = &[
     ("kafka::nodes_wait_for_the_cursor_while_the_broker_stalls", writing::cursor_read_from_stalled_broker),
     ("kafka::a_buffer_that_drops_the_oldest_keeps_its_gap_notices", || writing::notices_in_full_buffer("drop_oldest")),
     ("kafka::a_buffer_that_drops_the_newest_keeps_its_gap_notices", || writing::notices_in_full_buffer("drop_newest")),
-    ("kafka::a_broker_that_is_slow_for_all_nodes_causes_no_takeover", writing::starved_broker),
+    ("kafka::a_broker_that_is_slow_for_all_nodes_causes_no_takeover", writing::slow_broker),
 ];
 
 fn main() -> ExitCode {

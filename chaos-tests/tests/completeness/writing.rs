@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use twinfeed_chaos::harness::{
     KafkaOptions, TopicReader,
     kafka_proxy::{Api, KafkaProxy, RequestFault},
@@ -151,22 +151,20 @@ pub(crate) fn restart_after_poison_message() -> Result<()> {
     stream.finish(Outcome::Exact).map(drop)
 }
 
-/// The broker runs for only 30 ms in every 1.5 s, so that it is equally slow for all nodes.
-pub(crate) fn starved_broker() -> Result<()> {
+/// The broker answers questions at once, but takes 3 s for each write of every node.
+pub(crate) fn slow_broker() -> Result<()> {
     const STREAMS: usize = 4;
-    const ROUNDS: usize = 30;
-    let mut private = PrivateCluster::with_own_broker(3)?;
+    let private = PrivateCluster::start_with(3, KafkaOptions::Own { proxied: true }, Vec::new())?;
     let start = |_| Stream::flowing(&private.addresses, FeedOptions::trades(1), &[], ORDINARY_RATE);
     let streams: Vec<Stream> = (0..STREAMS).map(start).collect::<Result<_>>()?;
-    let starved_ms = now_ms();
-    for _ in 0..ROUNDS {
-        private.broker()?.pause()?;
-        sleep_for(Duration::from_millis(1_470));
-        private.broker()?.resume()?;
-        sleep_for(Duration::from_millis(30));
-    }
+    let slowed_ms = now_ms();
+    let proxy = &private.kafka.proxies[0];
+    proxy.set(Api::Produce, RequestFault::Hold(Duration::from_secs(3)), u32::MAX);
+    sleep_for(Duration::from_secs(30));
+    proxy.clear();
+    ensure!(proxy.late() > 0, "the fault is not proven: no write was delayed");
     for stream in &streams {
-        stream.forbid_events(&["owner.replaced", "takeover.started"], starved_ms)?;
+        stream.forbid_events(&["owner.replaced", "takeover.started"], slowed_ms)?;
         stream.finish(Outcome::Exact)?;
     }
     Ok(())
