@@ -63,7 +63,7 @@ struct Claim {
 
 impl Claim {
     /// Returns when the claim begins; `u64::MAX` while the subscription is not known to take effect.
-    fn from_ms(&self) -> u64 {
+    fn begins_ms(&self) -> u64 {
         self.effective_ms.max(self.discarded_until_ms)
     }
 
@@ -205,7 +205,7 @@ impl Ledger {
     pub(crate) fn distrust(&mut self, id: SubscriptionId, since_ms: u64) {
         let is_ignored = self.has(LedgerBug::OmissionsKeepClaim);
         let Some(claim) = self.claim_mut(id).filter(|_| !is_ignored) else { return };
-        let was_relied_on = claim.through_ms > since_ms.max(claim.from_ms());
+        let was_relied_on = claim.through_ms > since_ms.max(claim.begins_ms());
         claim.is_void = true;
         claim.through_ms = claim.through_ms.min(since_ms);
         claim.waiting.clear();
@@ -243,8 +243,8 @@ impl Ledger {
 
     /// Notes that a subscription may have taken effect only at this time, after its allowance. The gap before it is extended.
     pub(crate) fn begins_late(&mut self, id: SubscriptionId, at_ms: u64, position: Position) {
-        let Some(claim) = self.claim_mut(id).filter(|claim| claim.from_ms() < at_ms) else { return };
-        let from_ms = claim.from_ms();
+        let Some(claim) = self.claim_mut(id).filter(|claim| claim.begins_ms() < at_ms) else { return };
+        let from_ms = claim.begins_ms();
         claim.effective_ms = at_ms;
         self.retract(from_ms);
         self.update(position);
@@ -256,15 +256,15 @@ impl Ledger {
         let Some(before_ms) = self.through_ms else { return };
         let mut through_ms = before_ms;
         loop {
-            let continuing = || self.claims.iter().filter(|claim| claim.from_ms() <= through_ms);
+            let continuing = || self.claims.iter().filter(|claim| claim.begins_ms() <= through_ms);
             if let Some(proven_ms) = continuing().map(|claim| claim.through_ms).max().filter(|ms| *ms > through_ms) {
                 through_ms = proven_ms;
                 self.close_report();
                 continue;
             }
             self.is_interrupted = !continuing().any(Claim::may_grow);
-            let proven = self.claims.iter().filter(|claim| claim.through_ms >= claim.from_ms());
-            let next = proven.map(|claim| (claim.from_ms(), claim.id)).filter(|(ms, _)| *ms > through_ms).min();
+            let proven = self.claims.iter().filter(|claim| claim.through_ms >= claim.begins_ms());
+            let next = proven.map(|claim| (claim.begins_ms(), claim.id)).filter(|(ms, _)| *ms > through_ms).min();
             let Some((from_ms, id)) = next.filter(|_| self.is_interrupted) else { break };
             self.through_ms = Some(through_ms);
             self.report(from_ms, Some(id), position.assigned);
@@ -282,7 +282,7 @@ impl Ledger {
     /// Reports the rest of an open gap as soon as its end is known. Until then, extends it while records are written.
     fn report_rest(&mut self, position: Position) {
         let followers = self.claims.iter().filter(|claim| claim.follows_report && claim.may_grow());
-        let Some((from_ms, id)) = followers.map(|claim| (claim.from_ms(), claim.id)).min() else { return };
+        let Some((from_ms, id)) = followers.map(|claim| (claim.begins_ms(), claim.id)).min() else { return };
         let is_overdue = self.reported_ms.is_some_and(|reported_ms| reported_ms + ALLOWANCE_MS <= position.now_ms);
         if from_ms < u64::MAX {
             self.report(from_ms, Some(id), position.assigned);
@@ -307,8 +307,8 @@ impl Ledger {
             if std::mem::replace(&mut claim.follows_report, true) {
                 return;
             }
-            if claim.may_grow() && claim.from_ms() < u64::MAX {
-                to_ms = claim.from_ms();
+            if claim.may_grow() && claim.begins_ms() < u64::MAX {
+                to_ms = claim.begins_ms();
             }
         }
         self.report(to_ms, id, position.assigned);
@@ -355,7 +355,7 @@ impl Ledger {
 
     /// Returns whether this subscription alone could continue the complete period.
     pub(crate) fn can_continue(&self, id: SubscriptionId) -> bool {
-        let is_joined = |claim: &Claim| self.through_ms.is_some_and(|through_ms| claim.from_ms() <= through_ms);
+        let is_joined = |claim: &Claim| self.through_ms.is_some_and(|through_ms| claim.begins_ms() <= through_ms);
         self.has(LedgerBug::RedundantWithoutClaim)
             || self.claim(id).is_some_and(|claim| claim.subscribed.is_some() && is_joined(claim))
     }
@@ -363,7 +363,7 @@ impl Ledger {
     /// Returns when the subscription's claim begins, if that is still ahead of the complete period. An `Alive` mark past
     /// that time joins the two, or closes the gap between them.
     pub(crate) fn unjoined_from_ms(&self, id: SubscriptionId) -> Option<u64> {
-        let from_ms = self.claim(id).filter(|claim| claim.may_grow())?.from_ms();
+        let from_ms = self.claim(id).filter(|claim| claim.may_grow())?.begins_ms();
         (from_ms < u64::MAX && Some(from_ms) > self.through_ms).then_some(from_ms)
     }
 
@@ -374,7 +374,7 @@ impl Ledger {
 
     /// Returns whether the subscription's claim had begun by this time.
     pub(crate) fn had_begun(&self, id: SubscriptionId, at_ms: u64) -> bool {
-        self.claim(id).is_some_and(|claim| claim.from_ms() <= at_ms)
+        self.claim(id).is_some_and(|claim| claim.begins_ms() <= at_ms)
     }
 
     fn claim(&self, id: SubscriptionId) -> Option<&Claim> {
