@@ -28,6 +28,8 @@ pub(crate) struct DistinctCut {
     pub(crate) open_from: usize,
     /// The number of settled messages that the joining subscription lacks, and that the reference lacks.
     pub(crate) leaves_out: [usize; 2],
+    /// The reference lacks one of the last settled messages, of a kind that both have. It may only be late.
+    pub(crate) may_be_late: bool,
 }
 
 /// Compares the subscriptions over a period that leaves the assumed skew at either end. Returns `None` if they have too
@@ -61,6 +63,13 @@ pub(crate) fn cut_of_distinct(
     let joiner_lacks = count_missing(&of_reference[reference_middle.clone()], &of_joiner)?;
     let reference_lacks = count_missing(&of_joiner[middle.clone()], &of_reference)?;
 
+    let in_reference: Fingerprints = of_reference.iter().copied().collect();
+    let mut last_settled =
+        joiner[middle.clone()].iter().filter(|it| it.at_ms + 2 * SKEW_MS > joiner[middle.end - 1].at_ms);
+    let may_be_late = last_settled.any(|sample| {
+        !in_reference.contains(&sample.fingerprint) && anchors.iter().any(|it| joiner[it.joiner].shape == sample.shape)
+    });
+
     let later = anchors.iter().filter(|anchor| anchor.joiner >= middle.end).map(|anchor| anchor.ring).min()?;
     let open_from = reference.partition_point(|sample| sample.at_ms + 2 * SKEW_MS <= reference[later].at_ms);
     Some(DistinctCut {
@@ -68,6 +77,7 @@ pub(crate) fn cut_of_distinct(
         settled: CleanCut { joiner: middle.end, ring: reference_middle.end },
         open_from: open_from.max(first.ring).min(later),
         leaves_out: [joiner_lacks, reference_lacks],
+        may_be_late,
     })
 }
 

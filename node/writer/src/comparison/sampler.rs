@@ -170,7 +170,7 @@ impl DifferenceSampler {
         let standby_joins = is_joining(status.standby_joining_since_ms, status.standby_frames);
         let unmatched = [status.own_alone, status.standby_alone];
         let much = |share: MessageShare| share.messages > 0 && share.messages * 100 >= share.of * UNMATCHED_PERCENT_MIN;
-        if unmatched.into_iter().any(much) {
+        if unmatched.into_iter().any(much) && !are_heartbeats(unmatched) {
             self.many_unmatched_since_ms.get_or_insert(now_ms);
         } else {
             self.many_unmatched_since_ms = None;
@@ -288,6 +288,12 @@ fn nearest(merge: &Merge<Payload>, side: Side, (from_ns, to_ns): (u64, u64)) -> 
 
 fn is_over(since_ms: Option<u64>, lasts_ms: u64, now_ms: u64) -> bool {
     since_ms.is_none_or(|since_ms| now_ms.saturating_sub(since_ms) >= lasts_ms)
+}
+
+/// Returns whether the last minute's unmatched messages look like each connection's own heartbeats: about as many on both
+/// sides, at most one a second, beside messages that match.
+fn are_heartbeats([own, standby]: [MessageShare; 2]) -> bool {
+    own.messages.abs_diff(standby.messages) <= 2 && own.messages <= 62 && own.messages + standby.messages < own.of
 }
 
 #[cfg(test)]
