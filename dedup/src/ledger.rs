@@ -164,6 +164,15 @@ impl Ledger {
         self.is_interrupted = false;
     }
 
+    /// Lets a subscription continue the complete period, because it holds every message after a record of the topic. A
+    /// gap that has been reported in part stays open.
+    pub(crate) fn join(&mut self, id: SubscriptionId) {
+        let through_ms = self.through_ms.filter(|_| self.reported_ms.is_none());
+        if let Some((claim, through_ms)) = self.claim_mut(id).zip(through_ms) {
+            (claim.effective_ms, claim.discarded_until_ms) = (through_ms, 0);
+        }
+    }
+
     /// Handles an `Alive` mark that follows this many frames.
     pub(crate) fn alive(&mut self, id: SubscriptionId, frames: u64, at_ms: u64) {
         if let Some(claim) = self.claim_mut(id).filter(|claim| !claim.is_void) {

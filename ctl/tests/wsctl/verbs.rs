@@ -27,6 +27,7 @@ const CALLS: &[&str] = &[
     "connector restart btc",
     "connector failover btc",
     "connector offsets btc",
+    "connector coverage btc",
     "connector set btc a=b",
     "connector unset btc a",
     "apply -f FILE",

@@ -98,6 +98,15 @@ impl<P> Merge<P> {
         self.collect_gaps();
     }
 
+    /// Notes that the standby's subscription, which has just been announced, begins with records that are in the topic.
+    /// A second standby knows that from its position.
+    pub fn standby_continues_topic(&mut self) {
+        if let Some(member) = &self.members[Side::Standby.index()] {
+            self.ledger.join(member.id);
+            self.update_ledger();
+        }
+    }
+
     /// Notes that the owner's subscription has omitted messages since this time, as the former owner had found.
     pub fn own_is_incomplete(&mut self, since_ms: u64) {
         self.distrust(Side::Own, since_ms);

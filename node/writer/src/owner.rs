@@ -104,6 +104,9 @@ struct StandbyPeer {
     question_due: bool,
     /// The standby supplies marks.
     has_marks: bool,
+    /// The subscription that the standby has declared to continue the topic, until it is announced.
+    continuing: Option<SubscriptionId>,
+
     mark_wanted_ms: Option<u64>,
     /// What the last ledger message of this session was made from.
     ledger_sent: Option<(Option<u64>, Option<u64>, u64)>,
@@ -298,6 +301,9 @@ impl StreamOwner {
                         self.merge.expect_marks(Side::Standby, standby.has_marks);
                     }
                     self.merge.standby_subscription(subscription, now_ms);
+                    if standby.continuing.take_if(|id| Some(*id) == subscription).is_some() {
+                        self.merge.standby_continues_topic();
+                    }
                 }
             }
         }
@@ -340,6 +346,7 @@ impl StreamOwner {
             asked_at_ms: 0,
             question_due: false,
             has_marks: false,
+            continuing: None,
             mark_wanted_ms: None,
             ledger_sent: None,
         });

@@ -154,7 +154,7 @@ impl StreamStandby {
     pub(crate) fn renamed(&mut self, id: SubscriptionId) -> u64 {
         self.queue.clear();
         self.queue.push_back(QueuedSubscription::new(id));
-        self.second_standby.end();
+        self.marks.continuing = Some(id).filter(|_| !self.is_subscribing && self.late_ms == 0);
         self.retention.renamed(id)
     }
 
@@ -262,6 +262,7 @@ impl StreamStandby {
         }
         self.session = StandbySessionState::Established;
         self.marks = MarkRelay::default();
+        self.second_standby.end();
         // The owner knows none of this standby's subscriptions, so it numbers its messages from 1 again. Without a
         // reset they would be ignored as repeats: acks would be lost while offsets advance, and a takeover would write
         // frames again.

@@ -19,6 +19,8 @@ pub(crate) struct StandbyMarks {
     pub(crate) is_single_request: bool,
     /// The latest `Alive` mark, or an earlier time, on the owner's clock.
     pub(crate) alive_ms: Option<u64>,
+    /// In the first message of a session: the subscription, if any, that has all its channels and a position in the topic.
+    pub(crate) continuing: Option<u64>,
 }
 
 impl StandbyMarks {

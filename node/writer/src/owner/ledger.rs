@@ -43,7 +43,9 @@ impl StreamOwner {
     pub(crate) fn standby_marks(&mut self, marks: StandbyMarks, now_ms: u64) {
         let Some(standby) = self.standby.as_mut().filter(|standby| !standby.has_ended()) else { return };
         standby.has_marks = true;
-        if marks.subscription != 0 {
+        if marks.subscription == 0 {
+            standby.continuing = marks.continuing.map(SubscriptionId);
+        } else {
             self.merge_or_hold(RelayItem::Marks(marks), now_ms);
         }
     }

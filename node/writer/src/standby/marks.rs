@@ -13,6 +13,8 @@ use crate::{
 pub(super) struct MarkRelay {
     /// The owner has been told that this standby supplies marks.
     is_declared: bool,
+    /// The subscription that was the second standby's, and continues the topic from its position.
+    pub(super) continuing: Option<SubscriptionId>,
     /// The owner's clock is ahead of this node's by at least this much.
     clock_offset_ms: Option<i64>,
     /// The marks that were last scheduled, and whether the clock offset was known then.
@@ -52,7 +54,7 @@ impl StreamStandby {
             return None;
         }
         if !std::mem::replace(&mut self.marks.is_declared, true) {
-            return Some(StandbyMarks::default());
+            return Some(StandbyMarks { continuing: self.marks.continuing.map(|id| id.0), ..StandbyMarks::default() });
         }
         let (id, _, marks) = self.marks.pending.filter(|(id, index, _)| self.has_sent(Some((*id, *index))))?;
         self.marks.pending = None;
@@ -63,6 +65,7 @@ impl StreamStandby {
             is_acknowledged: confirmation == Some(Confirmation::Acknowledged),
             is_single_request: confirmation == Some(Confirmation::SingleRequest),
             alive_ms: marks.alive_ms.and_then(|at_ms| self.marks.owner_ms(at_ms)),
+            continuing: None,
         })
     }
 
