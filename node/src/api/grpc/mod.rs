@@ -139,6 +139,7 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         .with_service_name(CONNECTOR_SERVICE)
         .with_service_name(CLUSTER_SERVICE)
         .with_service_name(ACCESS_SERVICE)
+        .with_service_name(COVERAGE_SERVICE)
         .with_service_name(FEED_SERVICE)
         .with_service_name(MAINTENANCE_SERVICE)
         .with_service_name("grpc.health.v1.Health")
