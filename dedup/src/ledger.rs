@@ -151,8 +151,8 @@ impl Ledger {
     /// resumes from a cursor, or had that claim under the former owner.
     pub(crate) fn link(&mut self, id: SubscriptionId, now_ms: u64) {
         if !self.has_begun() {
-            // Published at once, so that a successor has a time to continue from.
-            (self.start_ms, self.committed_ms) = (now_ms, Some(now_ms));
+            // A successor needs a time to continue from. The first messages were sent before they arrived.
+            (self.start_ms, self.committed_ms) = (now_ms, Some(now_ms.saturating_sub(SKEW_MS)));
         }
         let reported_ms = self.reported_ms.map(|to_ms| to_ms.min(now_ms));
         self.close_report();

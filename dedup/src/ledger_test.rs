@@ -26,14 +26,14 @@ fn bounds(ledger: &mut Ledger) -> Vec<(u64, u64)> {
 
 #[test]
 fn a_successor_has_a_time_to_continue_from_before_any_mark() {
-    assert_eq!(begun().complete_through_ms(), Some(1_000));
+    assert_eq!(begun().complete_through_ms(), Some(500));
 }
 
 #[test]
 fn a_mark_counts_once_its_frames_are_decided_and_committed() {
     let mut ledger = begun();
     ledger.alive(FIRST, 3, 5_000);
-    for (decided, committed, through_ms) in [(2, 2, 1_000), (3, 2, 1_000), (3, 3, 5_000)] {
+    for (decided, committed, through_ms) in [(2, 2, 500), (3, 2, 500), (3, 3, 5_000)] {
         ledger.decided(FIRST, decided);
         ledger.update(Position { now_ms: 6_000, assigned: decided });
         ledger.committed(committed);
