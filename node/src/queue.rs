@@ -2,7 +2,7 @@
 //! where external data waits for an actor. An item larger than a bound is admitted when the queue is empty, since
 //! refusing it would block the sender forever. No item is ever dropped.
 //!
-//! Within this crate a queue can also carry [`Note`]s between its items, in order and within the same bounds. The public
+//! Within this crate a queue can also carry notes between its items, in order and within the same bounds. The public
 //! methods skip them, so a queue whose item type is public can carry something that this type cannot express.
 
 use std::{
