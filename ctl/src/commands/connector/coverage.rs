@@ -28,7 +28,7 @@ const POSITIONS_SHOWN_MAX: usize = 3;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
-  wsctl connector coverage trades --since 24h || true   # exit code 1: a gap is open
+  wsctl connector coverage trades --since 24h || true   # it fails if a gap is open
   wsctl connector coverage trades --since 10m -o json || true";
 
 /// Arguments of `connector coverage`.
