@@ -45,7 +45,11 @@ pub(crate) fn cut_of_distinct(
         [joiner, reference].map(|list| list.iter().map(|sample| sample.fingerprint).collect());
     let mut anchors = common(&of_joiner, &of_reference);
     anchors.retain(|anchor| are_comparable(&joiner[anchor.joiner], &reference[anchor.ring]));
-    let (first, last) = (*anchors.first()?, *anchors.last()?);
+    let last = *anchors.last()?;
+    // Two snapshots can be equal although they were sent at different times.
+    let lag_ms = |anchor: &CleanCut| joiner[anchor.joiner].at_ms as i64 - reference[anchor.ring].at_ms as i64;
+    anchors.drain(..anchors.iter().position(|anchor| lag_ms(anchor).abs_diff(lag_ms(&last)) <= SKEW_MS)?);
+    let first = anchors[0];
     let distinct: Fingerprints = anchors.iter().map(|anchor| of_joiner[anchor.joiner]).collect();
 
     let middle = middle_of(joiner, first.joiner, last.joiner)?;

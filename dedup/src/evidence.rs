@@ -35,16 +35,17 @@ pub(crate) struct FrameSample {
     /// Position within its own subscription, from 1.
     pub(crate) index: u64,
     pub(crate) at_ms: u64,
-    /// The latest `Alive` mark before a joining subscription's frame. The server sent the frame after that time.
-    pub(crate) sent_after_ms: u64,
+    /// The latest `Alive` mark before a joining subscription's frame, if it supplies marks. The server sent the frame after
+    /// that time.
+    pub(crate) sent_after_ms: Option<u64>,
     pub(crate) shape: Shape,
 }
 
 impl FrameSample {
     /// Returns whether both frames are equally far from the start of their connections, and so may be equal preamble
     /// frames rather than one event.
-    pub(crate) fn may_share_preamble(&self, reference: &Self) -> bool {
-        self.index.abs_diff(reference.index) <= 2 && reference.index <= PREAMBLE_FRAMES_MAX
+    pub(crate) fn may_share_preamble(&self, reference_index: u64) -> bool {
+        self.index.abs_diff(reference_index) <= 2 && reference_index <= PREAMBLE_FRAMES_MAX
     }
 }
 
@@ -74,6 +75,13 @@ impl SampleList {
     /// Returns the position in the caller's list after the first `len` samples.
     fn end_of(&self, len: usize) -> usize {
         self.positions[..len].last().map_or(0, |last| last + 1)
+    }
+
+    /// Returns the position of the first sample that `other` lacks, among those near `at_ms` or later.
+    fn first_awaited(&self, at_ms: u64, other: &Self) -> usize {
+        let delivered: HashSet<Fingerprint, BuildFoldingHasher> = other.keys.iter().copied().collect();
+        let recent = self.samples.partition_point(|sample| sample.at_ms + SKEW_MS < at_ms)..self.keys.len();
+        recent.into_iter().find(|position| !delivered.contains(&self.keys[*position])).unwrap_or(self.keys.len())
     }
 }
 
@@ -129,14 +137,17 @@ impl SamplePair {
         position.ring + 1 == self.reference.keys.len()
     }
 
-    /// Rule 1: copies are received within the span of each other, unless a replay reaches the newest message.
+    /// Rule 1: copies are received within the span of each other, unless a replay reaches the newest message. An equal
+    /// number with other content is no replay, because numbers restart.
     fn is_timely(&self, last: CleanCut) -> bool {
-        self.is_newest(last) || self.lag_ms(last).unsigned_abs() <= self.span_ms
+        let (joiner, reference) = self.at(last);
+        let is_replay = self.is_newest(last) && [0, joiner.content].contains(&reference.content);
+        is_replay || self.lag_ms(last).unsigned_abs() <= self.span_ms
     }
 
     fn may_be_preamble(&self, position: CleanCut) -> bool {
         let (joiner, reference) = self.at(position);
-        joiner.may_share_preamble(reference)
+        joiner.may_share_preamble(reference.index)
     }
 
     /// Returns whether the matching frames from `first` to `last` prove a position in the live stream.
@@ -187,6 +198,21 @@ impl SamplePair {
         anchors
     }
 
+    /// Returns the positions before which no message may still be on its way to the other side. Connections interleave
+    /// their channels differently, so a recent frame without a copy may only be late.
+    fn settled(&self) -> Option<CleanCut> {
+        let anchors = common(&self.joiner.keys, &self.reference.keys);
+        let (joiner, reference) = self.at(*anchors.last()?);
+        let mut end = CleanCut {
+            joiner: self.joiner.first_awaited(joiner.at_ms, &self.reference),
+            ring: self.reference.first_awaited(reference.at_ms, &self.joiner),
+        };
+        while let Some(crossing) = anchors.iter().find(|it| (it.joiner < end.joiner) != (it.ring < end.ring)) {
+            end = CleanCut { joiner: end.joiner.min(crossing.joiner), ring: end.ring.min(crossing.ring) };
+        }
+        Some(end)
+    }
+
     /// Returns whether the frames between two anchors differ only by control messages: there are few, as many on each
     /// side, and none of a kind that `is_shared` by the two subscriptions.
     fn differs_by_control(&self, first: CleanCut, last: CleanCut, is_shared: impl Fn(Shape) -> bool) -> bool {
@@ -205,11 +231,15 @@ impl SamplePair {
     }
 }
 
-/// Finds the joining subscription's position relative to a live reference; `None` until there is enough evidence.
-pub(crate) fn live_cut(pair: &SamplePair, is_shared: impl Fn(Shape) -> bool) -> Option<CleanCut> {
+/// Finds the joining subscription's position relative to a live reference; `None` until there is enough evidence. The
+/// position is not before `from_ms`, when both subscriptions have all their channels.
+pub(crate) fn live_cut(pair: &SamplePair, from_ms: u64, is_shared: impl Fn(Shape) -> bool) -> Option<CleanCut> {
     let counts = |first: CleanCut, last: CleanCut, is_long: bool| {
-        let is_level = is_long && pair.is_newest(last);
-        pair.is_timely(last)
+        // Two long preambles can be equal although messages were sent between them.
+        let are_apart = pair.may_be_preamble(last) && pair.lag_ms(last).unsigned_abs() > SKEW_MS;
+        let is_level = is_long && pair.is_newest(last) && !are_apart;
+        pair.at(last).0.at_ms >= from_ms
+            && pair.is_timely(last)
             && (is_level || pair.shows_position(first, last, is_long) || pair.is_live_stream(first, last))
     };
     let by_run = pair.run(|run| {
@@ -217,7 +247,8 @@ pub(crate) fn live_cut(pair: &SamplePair, is_shared: impl Fn(Shape) -> bool) -> 
         (run.is_sure || is_enough) && counts(run.first, run.last, run.is_sure)
     });
     let by_anchors = || {
-        let anchors = pair.anchors(|anchor| pair.lag_ms(anchor).unsigned_abs() <= pair.span_ms);
+        let end = pair.settled()?;
+        let anchors = pair.anchors(|anchor| anchor.joiner < end.joiner && pair.lag_ms(anchor).unsigned_abs() <= pair.span_ms);
         let last = *anchors.first()?;
         let steady = anchors.into_iter().take_while(|a| pair.lag_ms(*a).abs_diff(pair.lag_ms(last)) <= RUN_MS_MIN);
         let mut firsts = steady.skip(ANCHORS_MIN - 1).filter(|first| pair.lasts_ms(*first, last) >= RUN_MS_MIN);

@@ -79,8 +79,8 @@ pub(crate) struct Held {
     pub(crate) witness: Witness,
     /// Both subscriptions have delivered a later message, so writing this one would go backwards.
     pub(crate) is_passed: bool,
-    /// The frame arrived after the subscription's allowance, so it is assumed not to be a snapshot.
-    pub(crate) is_after_allowance: bool,
+    /// The subscription had taken effect when the frame arrived, so the stream may count on it to replace the other one.
+    pub(crate) is_relied_on: bool,
     /// The reason to give if it is discarded.
     pub(crate) reason: DiscardReason,
 }
@@ -97,7 +97,7 @@ pub(crate) fn decide_on_probation(held: Held) -> Option<Decision> {
         // A late message is better than a lost one.
         (true, Trusted, _, _) | (true, InPreamble, Live, _) => Decision::Write,
         (true, InPreamble | Passive, Live | Other, Absent) => Decision::Write,
-        (true, InPreamble, Other, Overdue) if held.is_after_allowance => Decision::Write,
+        (true, _, _, Absent | Overdue) if held.is_relied_on => Decision::Write,
         (true, _, Repeat, Absent) => discard,
         (true, _, _, Overdue | Past) => discard,
         (_, _, _, Awaited) => Decision::Wait,

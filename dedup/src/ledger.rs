@@ -214,12 +214,13 @@ impl Ledger {
     pub(crate) fn distrust(&mut self, id: SubscriptionId, since_ms: u64) {
         let is_ignored = self.has(LedgerBug::OmissionsKeepClaim);
         let Some(claim) = self.claim_mut(id).filter(|_| !is_ignored) else { return };
-        let was_relied_on = claim.through_ms > since_ms.max(claim.begins_ms());
+        let withdrawn_ms = since_ms.max(claim.begins_ms());
+        let was_relied_on = claim.through_ms > withdrawn_ms;
         claim.is_void = true;
         claim.through_ms = claim.through_ms.min(since_ms);
         claim.waiting.clear();
         if was_relied_on {
-            self.retract(since_ms);
+            self.retract(withdrawn_ms);
         }
     }
 
@@ -381,9 +382,9 @@ impl Ledger {
         self.claim(id).is_some_and(|claim| claim.discarded_until_ms > 0)
     }
 
-    /// Returns whether the subscription's claim had begun by this time.
-    pub(crate) fn had_begun(&self, id: SubscriptionId, at_ms: u64) -> bool {
-        self.claim(id).is_some_and(|claim| claim.begins_ms() <= at_ms)
+    /// Returns whether the subscription had taken effect by this time.
+    pub(crate) fn had_taken_effect(&self, id: SubscriptionId, at_ms: u64) -> bool {
+        self.claim(id).is_some_and(|claim| claim.effective_ms <= at_ms)
     }
 
     fn claim(&self, id: SubscriptionId) -> Option<&Claim> {

@@ -55,6 +55,8 @@ pub(crate) struct MergeInput<P> {
     /// The last three frames, newest first, and the number of equal frames directly before the newest.
     pub(crate) last: [Option<Fingerprint>; 3],
     pub(crate) echoes: u32,
+    /// The time between the last two frames.
+    pub(crate) pause_ms: u64,
     pub(crate) stage: AlignmentState<P>,
     /// Set while the subscription is aligned but follows the other one.
     pub(crate) probation: Option<Probation>,
@@ -67,7 +69,7 @@ pub(crate) struct MergeInput<P> {
     pub(crate) subscribed: Option<Subscribed>,
     /// The time of the latest `Alive` mark.
     pub(crate) alive_ms: u64,
-    /// Without marks: the index and the time of the latest frame, until the ledger has been told.
+    /// Without marks: the index and the time of the latest frame, until the ledger has them.
     pub(crate) presumed_alive: Option<(u64, u64)>,
     /// Set while the subscription repeats a message that no other one confirms, so that it may be stuck.
     pub(crate) unconfirmed_repeat: Option<UnconfirmedRepeat>,
@@ -92,12 +94,14 @@ pub(crate) struct Omission {
     pub(crate) to_ms: u64,
 }
 
-/// The first of a run of repeats.
+/// A run of repeats.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct UnconfirmedRepeat {
+    /// The index of the first repeat, and when it arrived.
     pub(crate) index: u64,
     pub(crate) at_ms: u64,
     pub(crate) shape: Shape,
+    pub(crate) repeats: u32,
 }
 
 #[derive(Debug)]
@@ -132,6 +136,7 @@ impl<P> MergeInput<P> {
             opened_ms: now_ms,
             last: [None; 3],
             echoes: 0,
+            pause_ms: 0,
             stage,
             probation: None,
             held: VecDeque::new(),
@@ -168,13 +173,18 @@ impl<P> MergeInput<P> {
         self.subscribed.map(|subscribed| subscribed.at_ms + subscribed.confirmation.allowance_ms())
     }
 
-    /// Returns whether the subscription may lack some of its channels at this time.
+    /// Returns the time until which the subscription may lack some of its channels.
+    #[inline]
+    pub(crate) fn subscribing_until_ms(&self) -> u64 {
+        self.subscribed.map_or(u64::MAX, |subscribed| match subscribed.confirmation {
+            Confirmation::SingleRequest => 0,
+            confirmation => subscribed.at_ms + confirmation.allowance_ms(),
+        })
+    }
+
     #[inline]
     pub(crate) fn is_subscribing(&self, at_ms: u64) -> bool {
-        self.subscribed.is_none_or(|subscribed| match subscribed.confirmation {
-            Confirmation::SingleRequest => false,
-            confirmation => at_ms < subscribed.at_ms + confirmation.allowance_ms(),
-        })
+        at_ms < self.subscribing_until_ms()
     }
 
     /// Returns whether a frame that arrives at this time may be part of the preamble.
@@ -199,7 +209,7 @@ impl<P> MergeInput<P> {
         let undecided = [
             self.joining().and_then(|joining| joining.samples().next()).map(|sample| sample.index),
             self.held.front().map(|held| held.frame.index),
-            self.unconfirmed_repeat.map(|repeat| repeat.index),
+            self.unconfirmed_repeat.filter(|_| self.has_marks).map(|repeat| repeat.index),
         ];
         undecided.into_iter().flatten().min().unwrap_or(self.next_index) - 1
     }
@@ -214,7 +224,9 @@ impl<P> MergeInput<P> {
     /// Records the next frame.
     #[inline]
     pub(crate) fn receive(&mut self, index: u64, fingerprint: Fingerprint, now_ms: u64) {
-        (self.next_index, self.last_frame_ms) = (index + 1, now_ms);
+        self.pause_ms = now_ms.saturating_sub(self.last_frame_ms);
+        self.last_frame_ms = now_ms;
+        self.next_index = index + 1;
         self.echoes = if self.last[0] == Some(fingerprint) { self.echoes.saturating_add(1) } else { 0 };
         self.last = [Some(fingerprint), self.last[0], self.last[1]];
     }

@@ -34,7 +34,7 @@ pub(crate) fn overlap<P>(
         content: 0,
         index,
         at_ms,
-        sent_after_ms: 0,
+        sent_after_ms: None,
         shape: Shape::UNKNOWN,
     };
     let written_ms = written_ms.saturating_add(LONG_AGO_MS);

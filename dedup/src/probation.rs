@@ -60,16 +60,19 @@ impl UnmatchedBalance {
         }
     }
 
-    /// Counts a message that only the leader has delivered (`step` 1) or only the follower (`step` -1).
-    pub(crate) fn count(&mut self, shape: Shape, step: i32, at_ms: u64) -> Option<FailedRole> {
+    /// Counts a message that only the leader has delivered (`step` 1) or only the follower (`step` -1). The follower
+    /// has `held` frames of that kind that are not decided yet.
+    pub(crate) fn count(&mut self, shape: Shape, step: i32, held: i32, at_ms: u64) -> Option<FailedRole> {
         let position = self.position(shape);
         self.kinds[position].1 += step;
         self.burst =
             if at_ms >= self.burst.0 + UNMATCHED_WITHIN_MS { (at_ms, 1) } else { (self.burst.0, self.burst.1 + 1) };
         match self.kinds[position].1 {
             balance if balance <= -IMBALANCE_MAX => Some(FailedRole::Leader),
-            balance if balance >= IMBALANCE_MAX => Some(FailedRole::Follower),
-            _ => (self.burst.1 >= UNMATCHED_MAX || self.kinds.len() > KINDS_MAX).then_some(FailedRole::Follower),
+            balance if balance - held >= IMBALANCE_MAX => Some(FailedRole::Follower),
+            _ if self.burst.1 < UNMATCHED_MAX && self.kinds.len() <= KINDS_MAX => None,
+            _ if step < 0 => Some(FailedRole::Leader),
+            _ => Some(FailedRole::Follower),
         }
     }
 }

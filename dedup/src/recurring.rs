@@ -76,9 +76,14 @@ impl Recurring {
         self.kinds.iter().any(|kind| kind.shape == shape && kind.is_data && kind.is_varied && kind.recurs())
     }
 
-    /// Returns whether this kind has had only one payload, as a heartbeat does.
+    /// Returns whether this kind has had different payloads, which a constant heartbeat has not.
+    pub(crate) fn is_varied(&self, shape: Shape) -> bool {
+        self.kinds.iter().any(|kind| kind.shape == shape && kind.is_varied)
+    }
+
+    /// Returns whether this kind recurs with only one payload.
     pub(crate) fn is_constant(&self, shape: Shape) -> bool {
-        self.kinds.iter().any(|kind| kind.shape == shape && !kind.is_varied)
+        self.kinds.iter().any(|kind| kind.shape == shape && !kind.is_varied && kind.recurs())
     }
 
     /// Returns whether a kind is part of the live stream. An unknown shape is, and so is every message of a feed without kinds.

@@ -10,7 +10,7 @@ const BYTES_MAX: usize = 1_024;
 
 /// The set of words of a payload. A word is a run of letters, digits and underscores without any digit, so numbers, times, UUIDs and
 /// other tokens are ignored. So is the number of times that a word occurs, because arrays vary in length.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Shape(u32);
 
 impl Shape {

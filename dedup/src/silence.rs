@@ -11,7 +11,7 @@ use crate::{Fingerprint, Shape};
 /// Minimum silence on both connections that counts as a clean cut. It exceeds the assumed skew.
 pub(crate) const SILENCE_MS: u64 = 1_500;
 /// Control messages of one connection are at least this far apart.
-const CONTROL_EVERY_MS_MIN: u64 = 900;
+pub(crate) const CONTROL_EVERY_MS_MIN: u64 = 900;
 
 /// The frames of two subscriptions that have been connected side by side since `opened_ms`.
 #[derive(Debug, Clone, Copy)]

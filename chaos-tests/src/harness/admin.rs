@@ -143,7 +143,8 @@ impl Admin {
         let config = [
             ("websocket.url", "ws://127.0.0.1:1/".to_owned()),
             ("kafka.topic", name.to_owned()),
-            ("websocket.subscription.message", "x".repeat(bytes)),
+            // A debug build takes five times as long to search plain text for secrets as to search JSON.
+            ("websocket.subscription.message", format!(r#"{{"padding":"{}"}}"#, "x ".repeat(bytes / 2))),
         ];
         self.call(Duration::from_secs(3), |channel| async {
             let mut request = creation(name, &config);

@@ -30,8 +30,8 @@ impl<P> Merge<P> {
 
         let found = cut_of_distinct(&with.joiner, &with.reference, |joining, past| {
             joining.at_ms.abs_diff(past.at_ms) <= self.options.span_ms
-                && !joining.may_share_preamble(past)
-                && !self.is_any_subscribing(joining.at_ms.min(past.at_ms))
+                && !joining.may_share_preamble(past.index)
+                && joining.at_ms.min(past.at_ms) >= self.subscribing_until_ms()
         })?;
         // Equal bytes are proof enough here, so every entry that the settled frames do not match stays open.
         let settled: Fingerprints = with.joiner[..found.settled.joiner].iter().map(|it| it.fingerprint).collect();
@@ -66,8 +66,8 @@ impl<P> Merge<P> {
         };
         let is_steady = |anchor: CleanCut, last: CleanCut| {
             lag_ms(anchor).abs_diff(lag_ms(last)) <= SKEW_MS
-                && !with.joiner[anchor.joiner].may_share_preamble(&with.reference[anchor.ring])
-                && !self.is_any_subscribing(at_ms(anchor.joiner))
+                && !with.joiner[anchor.joiner].may_share_preamble(with.reference[anchor.ring].index)
+                && at_ms(anchor.joiner) >= self.subscribing_until_ms()
         };
         let found = find_cut_of_lacking(&joiner, &ring, self.options.interleave_frames_max, lasts, is_steady);
         // A fast feed's buffer covers less than that time, so measure from the first detection.

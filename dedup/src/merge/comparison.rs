@@ -7,6 +7,7 @@ use super::Merge;
 use crate::lag::{Behind, ComparedEntry, LagChange, LagMonitor, SideProgress};
 use crate::ledger::SKEW_MS;
 use crate::member::{AlignmentState, MergeInput, Omission, Side};
+use crate::recurring::Recurring;
 use crate::slots::Slot;
 use crate::window::WindowEntry;
 use crate::{Distinct, MergeStatus, Notice, Shape, UnmatchedMessage};
@@ -101,7 +102,7 @@ impl<P> Merge<P> {
             return;
         }
         match self.aligned_slots() {
-            Some(slots) => compare(&mut self.watch, ordinal, entry, slots),
+            Some(slots) => compare(&mut self.watch, &self.kinds, ordinal, entry, slots),
             None => self.watch.pass(ordinal),
         }
     }
@@ -117,7 +118,7 @@ impl<P> Merge<P> {
             let mut ordinal = self.watch.next();
             let is_on_probation = self.members.iter().flatten().any(|member| member.probation.is_some());
             while let Some(entry) = self.window.get(ordinal).filter(|entry| entry.created_at_ms <= ripe_ms).copied() {
-                compare(&mut self.watch, ordinal, &entry, slots);
+                compare(&mut self.watch, &self.kinds, ordinal, &entry, slots);
                 ordinal += 1;
                 if is_on_probation
                     && let Some(side) = self.test_assumption(&entry, slots.map(|slot| !entry.seen.contains(slot)))
@@ -230,13 +231,14 @@ impl<P> Merge<P> {
     }
 }
 
-/// Passes an entry to the watch. An entry that neither current subscription delivered is skipped.
+/// Passes an entry to the watch. An entry that neither current subscription delivered is skipped, and so is a constant
+/// heartbeat, which each connection gets at its own times.
 #[inline]
-fn compare(watch: &mut LagMonitor, ordinal: u64, entry: &WindowEntry, slots: [Slot; 2]) {
+fn compare(watch: &mut LagMonitor, kinds: &Recurring, ordinal: u64, entry: &WindowEntry, slots: [Slot; 2]) {
     let lacks = slots.map(|slot| !entry.seen.contains(slot));
     if lacks == [false; 2] && entry.shape == Shape::UNKNOWN {
         watch.agree(ordinal, entry.created_at_ms);
-    } else if lacks == [true; 2] {
+    } else if lacks == [true; 2] || kinds.is_constant(entry.shape) {
         watch.pass(ordinal);
     } else {
         let message =

@@ -7,6 +7,7 @@ use crate::joining::Joining;
 use crate::lag::MatchedCopy;
 use crate::member::{Side, UnconfirmedRepeat};
 use crate::ring::RingFrame;
+use crate::silence::CONTROL_EVERY_MS_MIN;
 use crate::slots::SlotSet;
 use crate::window::{ClaimedEntry, WindowEntry};
 use crate::{DiscardReason, Frame, Observed, RecordId, Resolved, Shape, SubscriptionId};
@@ -79,7 +80,8 @@ impl<P> Merge<P> {
         }
         let (content, shape) = (self.content_of(&frame), (self.inspector.shape)(&frame.payload));
         let member = self.members[side.index()].as_ref().filter(|member| member.has_marks);
-        let sent_after_ms = member.map_or(u64::MAX, |member| member.alive_ms);
+        // The standby's connection may be older than its relay.
+        let sent_after_ms = member.map(|it| if side == Side::Own { it.alive_ms.max(it.opened_ms) } else { it.alive_ms });
         let sample =
             FrameSample { fingerprint: frame.fingerprint, content, index: frame.index, at_ms, sent_after_ms, shape };
         if let Some(joining) = self.joining_mut(side) {
@@ -96,7 +98,7 @@ impl<P> Merge<P> {
         self.note_first_kinds(side, &frame, at_ms);
         self.before_writing(frame.subscription);
         self.note_repetition(side, &frame, at_ms);
-        let mut entry = WindowEntry::new(frame.fingerprint, self.queue.next_record(), self.now_ms, SlotSet::of(slot));
+        let mut entry = WindowEntry::new(frame.fingerprint, self.queue.next_record(), at_ms, SlotSet::of(slot));
         entry.content = self.content_of(&frame);
         if self.sampler.picks(frame.fingerprint.as_u128() as u64, self.now_ms) {
             entry.shape = (self.inspector.shape)(&frame.payload);
@@ -174,17 +176,21 @@ impl<P> Merge<P> {
     /// Notes whether a frame that only this subscription has delivered repeats its last one. A connection that is stuck
     /// on one message answers pings too, so its marks do not count until it goes on or the other one has the same repeats.
     #[inline]
-    fn note_repetition(&mut self, side: Side, frame: &Frame<P>, at_ms: u64) {
-        let Some(member) = &mut self.members[side.index()] else { return };
-        let is_repeat = member.is_repeating() && member.last[0] == Some(frame.fingerprint);
-        if is_repeat == member.unconfirmed_repeat.is_some() {
-            return;
-        }
+    pub(super) fn note_repetition(&mut self, side: Side, frame: &Frame<P>, at_ms: u64) {
+        let Some(member) = &self.members[side.index()] else { return };
+        let is_repeat = member.is_repeating()
+            && member.last[0] == Some(frame.fingerprint)
+            && self.window.has_equal(frame.fingerprint, self.content_of(frame), 0);
+        let member = self.members[side.index()].as_mut();
+        let Some(member) = member.filter(|member| is_repeat || member.unconfirmed_repeat.is_some()) else { return };
         let shape = (self.inspector.shape)(&frame.payload);
-        if !is_repeat {
+        // A heartbeat repeats too, but slowly, and its kind has no other payloads.
+        let is_rapid = member.echoes > 0 && member.pause_ms < CONTROL_EVERY_MS_MIN;
+        if is_repeat && (is_rapid || self.kinds.is_varied(shape)) {
+            let first = UnconfirmedRepeat { index: frame.index, at_ms, shape, repeats: 0 };
+            member.unconfirmed_repeat.get_or_insert(first).repeats += 1;
+        } else if !is_repeat || member.echoes > 0 {
             member.unconfirmed_repeat.take_if(|repeat| repeat.shape == shape || self.kinds.is_free_form());
-        } else if member.has_marks && !self.kinds.is_constant(shape) {
-            member.unconfirmed_repeat = Some(UnconfirmedRepeat { index: frame.index, at_ms, shape });
         }
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use super::Merge;
 use crate::bug::MergeBug;
 use crate::hold_rules::{self, Appearance, Arrival, Decision, Held, Progress, Standing, Witness};
+use crate::ledger::SKEW_MS;
 use crate::member::{MergeInput, Side};
 use crate::probation::{HeldFrame, Probation, Trust};
 use crate::window::WindowEntry;
@@ -18,7 +19,7 @@ const COUNTERPART_MS: u64 = 250;
 /// A run of repeats is a replay if this many of the repeated messages had occurred only once.
 const REPLAY_FRAMES_MIN: usize = 3;
 /// A recurring payload is suspect when a subscription has delivered it this often in a row.
-const ECHOES_MIN: u32 = 16;
+pub(super) const ECHOES_MIN: u32 = 16;
 /// Maximum number of held frames, oldest first, that are searched for a copy. Later ones are matched on release.
 const SEARCHED_MAX: usize = 1_024;
 
@@ -53,7 +54,10 @@ impl<P> Merge<P> {
         let shape = (self.inspector.shape)(&frame.payload);
         let other_index = self.frames_of(side.other()) + 1;
         let held = HeldFrame { frame, at_ms, shape, is_known, is_repeat, is_passed: false, other_index };
-        if let Some(probation) = &mut self.members[side.index()].as_mut()?.probation {
+        // Snapshots recur too while a connection subscribes to one channel after another.
+        let member = self.members[side.index()].as_mut()?;
+        let is_subscribing = member.is_subscribing(at_ms);
+        if let Some(probation) = member.probation.as_mut().filter(|_| !is_subscribing) {
             probation.kinds.note(shape, at_ms);
         }
 
@@ -99,14 +103,15 @@ impl<P> Merge<P> {
     }
 
     /// Returns whether an arriving frame shows that its subscription is not stuck. Only a new message of the repeated
-    /// kind does; a heartbeat waits its turn.
+    /// kind does, and only after the skew: the server may have sent it before the repeat. A heartbeat waits its turn.
     fn shows_progress(&self, side: Side, member: &MergeInput<P>, new: &HeldFrame<P>) -> bool {
-        let is_repeated_kind =
-            member.held.iter().find(|held| held.is_repeat).is_none_or(|held| held.shape == new.shape);
+        let repeat = member.held.iter().find(|held| held.is_repeat);
+        let is_repeated_kind = repeat.is_none_or(|repeat| repeat.shape == new.shape);
+        let is_later = repeat.is_none_or(|repeat| new.at_ms >= repeat.at_ms + SKEW_MS);
         let is_shared_news = !new.is_known && self.watch.is_shared(new.shape);
         let is_level = !new.is_repeat && !self.lags(side);
-        let is_real = is_shared_news || is_level || self.is_confirmed(side, &new.frame);
-        is_real && is_repeated_kind || !new.is_known && self.kinds.is_free_form()
+        let is_real = is_later && (is_shared_news || is_level) || self.is_confirmed(side, &new.frame);
+        is_real && is_repeated_kind || is_later && !new.is_known && self.kinds.is_free_form()
     }
 
     /// Returns whether the other subscription can be relied on to deliver the same messages.
@@ -196,7 +201,12 @@ impl<P> Merge<P> {
         // A stuck subscription may still deliver heartbeats, which prove nothing about its repeats.
         let last = member.held.range(..position).next_back();
         if member.probation.is_some() || !last.is_some_and(|last| last.is_repeat && last.shape != shape) {
-            for held in member.held.range_mut(..position).rev().take_while(|held| !held.is_passed) {
+            // A message within the skew of a repeat does not show that the connection went on after it.
+            let may_be_stuck = |held: &HeldFrame<P>| {
+                held.is_repeat && self.now_ms < held.at_ms + SKEW_MS && self.ledger.had_taken_effect(member.id, held.at_ms)
+            };
+            let passed = member.held.partition_point(|held| held.is_passed).min(position);
+            for held in member.held.range_mut(passed..position).take_while(|held| !may_be_stuck(held)) {
                 held.is_passed = true;
             }
         }
@@ -263,7 +273,9 @@ impl<P> Merge<P> {
 
     fn witness(&self, side: Side, held: &HeldFrame<P>, is_final: bool) -> Witness {
         let age_ms = self.now_ms.saturating_sub(held.at_ms);
-        if !self.other_carries(side) {
+        // Discarding the frame would cause a gap if this subscription is the only one that continues the complete period.
+        let is_sole_claim = self.can_continue(side) && !self.can_continue(side.other());
+        if !self.other_carries(side) || is_sole_claim {
             // A subscription that lags may be about to pass the frame.
             let may_pass = !held.is_passed && self.lags(side) && age_ms < COUNTERPART_MS && !is_final;
             if may_pass { Witness::Awaited } else { Witness::Absent }
@@ -289,14 +301,14 @@ impl<P> Merge<P> {
             return self.decide_on_repeat(side, member, is_final);
         }
         let is_young = member.is_young(held.at_ms, self.options.span_ms);
-        let is_preamble = is_young && !matches!(probation.trust, Trust::Differs);
-        let reason = if is_preamble { DiscardReason::Preamble } else { DiscardReason::Passive };
+        let differs = matches!(probation.trust, Trust::Differs);
+        let reason = if is_young && !differs { DiscardReason::Preamble } else { DiscardReason::Passive };
         let facts = Held {
             standing: member.standing(held.at_ms, self.options.span_ms),
             appearance: self.appearance(member, held),
             witness: self.witness(side, held, is_final),
             is_passed: held.is_passed,
-            is_after_allowance: member.ready_ms().is_some_and(|ready_ms| held.at_ms >= ready_ms),
+            is_relied_on: !differs && self.ledger.had_taken_effect(member.id, held.at_ms),
             reason,
         };
         hold_rules::decide_on_probation(facts).unwrap_or_else(|| {
@@ -343,7 +355,8 @@ impl<P> Merge<P> {
 
     fn decide_on_repeat(&self, side: Side, member: &MergeInput<P>, is_final: bool) -> Decision {
         let held = &member.held[0];
-        let goes_on = member.held.back().is_some_and(|later| !later.is_known && later.shape == held.shape);
+        let later = member.held.back().filter(|later| later.at_ms >= held.at_ms + SKEW_MS);
+        let goes_on = later.is_some_and(|later| !later.is_known && later.shape == held.shape);
         let is_real = held.is_passed || goes_on || !held.is_repeat;
         let is_confirmed = member.probation.is_none() && self.is_confirmed(side, &held.frame);
         let progress = if is_real || is_confirmed || !self.other_carries(side) {

@@ -8,6 +8,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use smallvec::SmallVec;
 
 use super::Merge;
+use super::holding::ECHOES_MIN;
 use crate::alignment::CleanCut;
 use crate::bug::MergeBug;
 use crate::evidence::{FrameSample, SamplePair, continuation, live_cut};
@@ -20,6 +21,7 @@ use crate::probation::{Probation, Trust};
 use crate::ring::{Ring, RingFrame};
 use crate::silence::{SILENCE_MS, SideBySide};
 use crate::slots::Slot;
+
 use crate::{DiscardReason, Fingerprint, Frame, Notice, RecordId, Resolved, Shape, SubscriptionId, snapshot};
 
 /// Number of most recent frames from which the skew is estimated. Earlier ones may have arrived as a backlog.
@@ -89,6 +91,7 @@ impl ReferenceComparison<'_> {
     pub(super) fn at(&self, cut: CleanCut) -> Alignment {
         Alignment::new(self.aligned, self.skipped, CleanCut { ring: self.skipped + cut.ring, ..cut })
     }
+
 }
 
 impl<P> Merge<P> {
@@ -133,11 +136,13 @@ impl<P> Merge<P> {
         if !self.has_reference(side) {
             return self.find_continuation(side);
         }
-        if self.is_any_subscribing(self.now_ms) {
+        let from_ms = self.subscribing_until_ms();
+        if self.now_ms < from_ms {
             return None;
         }
         let other = self.compare_with(side, ReferenceSource::Other)?;
-        let by_content = match live_cut(&other.pair, |shape| shape != Shape::UNKNOWN && self.watch.is_shared(shape)) {
+        let is_shared = |shape| shape != Shape::UNKNOWN && self.watch.is_shared(shape);
+        let by_content = match live_cut(&other.pair, from_ms, is_shared) {
             Some(cut) => Some(Alignment { is_live: true, ..other.at(cut) }),
             // After a takeover in silence, the topic is all that there is to compare with.
             None if other.reference.is_empty() => self.find_continuation(side),
@@ -147,9 +152,10 @@ impl<P> Merge<P> {
         found.or_else(|| Some(Alignment { is_live: true, ..self.find_unordered_cut(side)? }))
     }
 
-    /// Returns whether a live subscription may lack channels at this time, whose snapshots are then yet to come.
-    pub(super) fn is_any_subscribing(&self, at_ms: u64) -> bool {
-        self.members.iter().flatten().any(|member| member.live && member.is_subscribing(at_ms))
+    /// Returns the time until which a live subscription may lack channels, whose snapshots are then yet to come.
+    pub(super) fn subscribing_until_ms(&self) -> u64 {
+        let live = self.members.iter().flatten().filter(|member| member.live);
+        live.map(MergeInput::subscribing_until_ms).max().unwrap_or(0)
     }
 
     /// Returns a random alignment now and then, for an experiment.
@@ -212,7 +218,7 @@ impl<P> Merge<P> {
                 content,
                 index: past.index,
                 at_ms: past.at_ms,
-                sent_after_ms: 0,
+                sent_after_ms: None,
                 shape,
             }
         };
@@ -244,7 +250,10 @@ impl<P> Merge<P> {
         self.window.close_for(slot, |ordinal, entry| {
             entry.seen.contains(reference) && !open.contains(&ordinal) || written.binary_search(&ordinal).is_ok()
         });
-        let compared_from = open.iter().copied().min().unwrap_or_else(|| self.window.next_ordinal());
+        // The joining subscription cannot lack what arrived before it connected.
+        let opened_ms = self.members[side.index()].as_ref().map_or(0, |member| member.opened_ms);
+        let is_due = |ordinal: &u64| self.window.get(*ordinal).is_some_and(|entry| entry.created_at_ms >= opened_ms);
+        let compared_from = open.iter().copied().filter(is_due).min().unwrap_or_else(|| self.window.next_ordinal());
         let Some((subscription, _, joining)) = self.assign_slot(side, slot, compared_from) else { return };
         self.notify(Notice::Aligned { subscription, after_frames: joining.received() });
         self.update_active_sides(self.now_ms);
@@ -258,7 +267,10 @@ impl<P> Merge<P> {
         self.watch.reset_skew(skew_ms.or(is_beside.then_some(0)), self.now_ms);
         self.presume_continuity(side);
         for member in self.members.iter_mut().flatten() {
-            member.unconfirmed_repeat = None;
+            // A long run of repeats that the other subscription does not confirm may have stood in for other messages.
+            if member.unconfirmed_repeat.take().is_some_and(|run| run.repeats >= ECHOES_MIN && !alignment.is_live) {
+                self.ledger.discarded(member.id, self.now_ms);
+            }
             member.first_kinds = None;
             if alignment.is_live {
                 self.ledger.delivers_live_data(member.id, self.now_ms);
@@ -302,16 +314,17 @@ impl<P> Merge<P> {
                 }
                 continue;
             };
-            self.copy_before_cut(side, &frame, RingFrame { index: frame.index, at_ms: sample.at_ms, ..past });
-            if repeated.contains(&frame.fingerprint) {
+            self.copy_before_cut(side, &frame, &sample, past);
+            if repeated.contains(&frame.fingerprint) && !self.options.distinct.holds_for(frame.fingerprint) {
                 continue;
             }
             if past.at_ms < opened_ms.max(pool_from_ms.saturating_add(SKEW_MS)) {
                 // The earlier frames are a replay, or older than anything that the reference is known to have delivered.
                 unmatched.clear();
             }
-            // Replayed and repeated messages cannot be used to measure the skew.
-            if past.at_ms + SILENCE_MS >= opened_ms {
+            // Replayed messages, repeated ones and equal preambles cannot be used to measure the skew.
+            let may_be_preamble = matches!(alignment.trust, Trust::Assumed(_)) && sample.may_share_preamble(past.index);
+            if past.at_ms + SILENCE_MS >= opened_ms && !may_be_preamble {
                 if self.members[side.index()].as_ref().is_some_and(|member| !member.is_subscribing(sample.at_ms)) {
                     self.watch.note_shared(sample.shape);
                 }
@@ -329,10 +342,16 @@ impl<P> Merge<P> {
     }
 
     /// Counts a frame from before the cut as a duplicate, and adds it to the ring for the next joining subscription.
-    pub(super) fn copy_before_cut(&mut self, side: Side, frame: &Frame<P>, past: RingFrame) {
+    ///
+    /// If the server sent the frame after its supposed original, it is either replayed or a new message that looks the
+    /// same. Only a guess tells those apart, so the frame ends the subscription's claim like a discarded one.
+    pub(super) fn copy_before_cut(&mut self, side: Side, frame: &Frame<P>, sample: &FrameSample, past: RingFrame) {
         self.counts.duplicate[side.index()] += 1;
+        if sample.sent_after_ms.is_some_and(|sent_after_ms| past.at_ms + SKEW_MS < sent_after_ms) {
+            self.end_claim_at(side, frame, sample.at_ms);
+        }
         if let Some(aligned) = self.aligned_mut(side) {
-            aligned.ring.push(past);
+            aligned.ring.push(RingFrame { index: frame.index, at_ms: sample.at_ms, ..past });
         }
         match self.window.get(past.ordinal).map(|entry| entry.record) {
             _ if side == Side::Own => {}
@@ -374,9 +393,13 @@ impl<P> Merge<P> {
     }
 
     pub(super) fn replay(&mut self, side: Side, frames: impl IntoIterator<Item = (FrameSample, Frame<P>)>) {
+        let Some(slot) = self.aligned_mut(side).map(|aligned| aligned.slot) else { return };
         for (sample, frame) in frames {
+            // The buffer can be longer than the span, so an earlier frame in it may have expired.
+            self.window.advance(slot, sample.at_ms, 0);
             self.process(side, frame, sample.at_ms);
         }
+        self.window.advance(slot, self.now_ms, 0);
         let found = self.queue.assigned();
         if let Some(aligned) = self.aligned_mut(side) {
             aligned.redundant_from = found;

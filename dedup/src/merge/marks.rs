@@ -215,14 +215,19 @@ impl<P> Merge<P> {
     /// Accounts for a frame that is neither written nor a duplicate. A subscription's frames are discarded oldest first.
     pub(super) fn discard(&mut self, side: Side, frame: &Frame<P>, at_ms: u64, reason: DiscardReason) {
         self.counts.discarded[reason as usize] += 1;
+        self.end_claim_at(side, frame, at_ms);
+        if side == Side::Standby {
+            self.resolve_after_all(frame.subscription, frame.index);
+        }
+    }
+
+    /// Ends a subscription's claim at a frame that may not be in the topic. The marks before the frame still count.
+    pub(super) fn end_claim_at(&mut self, side: Side, frame: &Frame<P>, at_ms: u64) {
         self.ledger.decided(frame.subscription, frame.index - 1);
         self.ledger.update(self.position());
         self.end_claim(side, frame.subscription, at_ms);
         self.ledger.update(self.position());
         self.collect_gaps();
-        if side == Side::Standby {
-            self.resolve_after_all(frame.subscription, frame.index);
-        }
     }
 
     /// Ends a subscription's claim to the time at which a frame arrived. The server may send another connection's copy of

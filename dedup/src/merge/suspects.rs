@@ -17,7 +17,7 @@ impl<P> Merge<P> {
         let Some(other) = other.map(|other| other.id) else { return };
         discarded.retain(|sample| {
             self.kinds.is_data(sample.shape)
-                && self.ledger.had_begun(other, sample.at_ms)
+                && self.ledger.had_taken_effect(other, sample.at_ms)
                 && !self.window.has(sample.fingerprint)
         });
         if let Some(member) = &mut self.members[side.index()] {

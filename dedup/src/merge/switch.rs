@@ -3,7 +3,7 @@
 //! Only one of two unaligned subscriptions is ever written. The joining subscription continues from the receive time of the
 //! last written message, and the ledger decides whether there is a gap.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::Merge;
 use super::joins::{ReferenceComparison, ReferenceSource};
@@ -11,7 +11,7 @@ use crate::bug::MergeBug;
 use crate::evidence::{BURST_MS, FrameSample, PREAMBLE_FRAMES_MAX, Resume, resume};
 use crate::fingerprint::BuildFoldingHasher;
 use crate::joining::Joining;
-use crate::ledger::SKEW_MS;
+use crate::ledger::{ALLOWANCE_MS, SKEW_MS};
 use crate::member::{AlignmentState, MergeInput, Side};
 use crate::recurring::Recurring;
 use crate::ring::RingFrame;
@@ -20,8 +20,7 @@ use crate::{DiscardReason, Fingerprint, Frame, Notice, Shape};
 
 /// Upper bound on the silence timeout of a reference, which is otherwise 1.5 times its longest recent pause.
 const SILENCE_TIMEOUT_MS_MAX: u64 = 60_000;
-/// A joining subscription with this many frames is past its welcome.
-const BUSY_FRAMES: usize = 64;
+
 
 impl<P> Merge<P> {
     /// Returns whether the other subscription is live and delivers, or is expected to deliver, the same messages.
@@ -49,9 +48,7 @@ impl<P> Merge<P> {
         let Some(member) = &self.members[side.index()] else { return Vec::new() };
         let last_news_ms = self.last_news_ms(side, with);
         let later = &with.joiner[with.joiner.partition_point(|sample| sample.at_ms <= last_news_ms)..];
-        let beside = with.reference.iter().rev().take_while(|sample| sample.at_ms > last_news_ms);
-        let mut control: Vec<Shape> = beside.map(|sample| sample.shape).collect();
-        control.dedup();
+        let mut control: HashSet<Shape> = later.iter().map(|sample| sample.shape).collect();
         control.retain(|shape| with.side_by_side().is_control(*shape, u64::MAX));
         let known: HashMap<Fingerprint, u64, BuildFoldingHasher> =
             with.reference.iter().map(|sample| (sample.fingerprint, sample.at_ms)).collect();
@@ -71,7 +68,7 @@ impl<P> Merge<P> {
                 position < end && sample.shape == later[end].shape && sample.at_ms + BURST_MS >= later[end].at_ms
             })
         };
-        let is_young = |sample: &FrameSample| member.is_young(sample.at_ms, self.options.span_ms);
+        let is_young = |sample: &FrameSample| self.is_young(side, sample.at_ms);
         let is_live = |(position, sample): &(usize, &FrameSample)| {
             let recurs = self.kinds.contains(sample.shape) || own.contains(sample.shape);
             match known.get(&sample.fingerprint) {
@@ -106,7 +103,7 @@ impl<P> Merge<P> {
         let unanswered = self.unanswered(side, &with);
         let (first, last) = (unanswered.first()?, unanswered.last()?);
         // Frames that merely arrived late, as through a slow relay, do not show that the feed has gone on.
-        if last.sent_after_ms < last_news_ms + SKEW_MS {
+        if last.sent_after_ms.is_some_and(|sent_after_ms| sent_after_ms < last_news_ms + SKEW_MS) {
             return None;
         }
         let pause_ms = with.reference.windows(2).map(|two| two[1].at_ms.saturating_sub(two[0].at_ms)).max();
@@ -136,8 +133,9 @@ impl<P> Merge<P> {
         if !has_past || self.options.has(MergeBug::NoAlignment) {
             return true;
         }
+        let is_overdue = joining.first_ms().is_some_and(|first_ms| now_ms >= first_ms + ALLOWANCE_MS);
         let is_started =
-            !*live || is_subscribed || joining.len() >= BUSY_FRAMES || joining.reference_silent_since_ms.is_some() || {
+            !*live || is_subscribed || is_overdue || joining.reference_silent_since_ms.is_some() || {
                 let mut own = Recurring::default();
                 joining.samples().any(|sample| {
                     own.note(sample.shape, sample.at_ms);
@@ -211,8 +209,8 @@ impl<P> Merge<P> {
         for (position, (sample, frame)) in joining.into_frames().into_iter().enumerate() {
             match known.get(&(frame.fingerprint, sample.content)).or_else(|| known.get(&(frame.fingerprint, 0))) {
                 _ if position < from => self.discard(side, &frame, sample.at_ms, DiscardReason::Passive),
-                Some(past) if position < found.replay_until => {
-                    self.copy_before_cut(side, &frame, RingFrame { index: frame.index, at_ms: sample.at_ms, ..*past });
+                Some(past) if position < found.replay_until && self.is_young(side, sample.at_ms) => {
+                    self.copy_before_cut(side, &frame, &sample, *past);
                 }
                 _ => frames.push((sample, frame)),
             }
@@ -235,10 +233,16 @@ impl<P> Merge<P> {
         (resume(&with.pair, last_ms.min(silent_since_ms.unwrap_or(u64::MAX)), SKEW_MS), known)
     }
 
+    /// Returns whether a frame of this side that arrives at this time may be part of a preamble.
+    fn is_young(&self, side: Side, at_ms: u64) -> bool {
+        self.members[side.index()].as_ref().is_some_and(|member| member.is_young(at_ms, self.options.span_ms))
+    }
+
     /// Returns whether the stream's first subscription still awaits its first live message, so coverage has not begun.
     fn is_starting(&self, side: Side) -> bool {
         let first =
             self.members[side.other().index()].as_ref().filter(|other| Some(other.id) == self.first && other.live);
+        let first = first.filter(|first| first.ready_ms().is_none_or(|ready_ms| first.alive_ms < ready_ms));
         let with = first.and_then(|_| self.compare_with(side, ReferenceSource::Other));
         with.zip(first).is_some_and(|(with, first)| {
             let live = self.unanswered(side, &with);

@@ -249,15 +249,23 @@ impl<P> Merge<P> {
             return;
         }
         let slot = self.open_slot(current.id, matchable);
-        let mut ring = Ring::new(&self.options);
         let mut recent = frames.split_off(&current.history.front().map_or(u64::MAX, |oldest| oldest.index));
         for frame in frames.into_values() {
             self.replay_one(slot, frame, times);
         }
+        let stage = AlignmentState::Aligned(Aligned { slot, ring: Ring::new(&self.options), redundant_from: 0 });
+        let opened_ms = current.first_ms.map_or(self.now_ms, |first_ms| times.local_ms(first_ms));
+        self.members[Side::Own.index()] = Some(MergeInput { opened_ms, ..MergeInput::new(current.id, stage, self.now_ms) });
         for received in current.history {
             let (fingerprint, index, at_ms) = (received.fingerprint, received.index, times.local_ms(received.at_ms));
+            if let Some(own) = &mut self.members[Side::Own.index()] {
+                own.receive(index, fingerprint, at_ms);
+            }
             let ordinal = match recent.remove(&index) {
-                Some(frame) => self.replay_one(slot, frame, times),
+                Some(frame) => {
+                    self.note_repetition(Side::Own, &frame, at_ms);
+                    self.replay_one(slot, frame, times)
+                }
                 // Already resolved. Keep an entry, to align the next joining subscription and to match resent messages.
                 None => {
                     let entry =
@@ -265,18 +273,17 @@ impl<P> Merge<P> {
                     self.window.insert(WindowEntry { content: received.content, ..entry })
                 }
             };
-            ring.push(RingFrame { fingerprint, ordinal, index, at_ms });
+            if let Some(own) = self.aligned_mut(Side::Own) {
+                own.ring.push(RingFrame { fingerprint, ordinal, index, at_ms });
+            }
         }
         self.window.advance(slot, self.now_ms, self.now_ms);
         self.window.set_live(slot, current.connected);
-        let member = MergeInput::new(
-            current.id,
-            AlignmentState::Aligned(Aligned { slot, ring, redundant_from: 0 }),
-            self.now_ms,
-        );
-        let opened_ms = current.first_ms.map_or(self.now_ms, |first_ms| times.local_ms(first_ms));
-        self.members[Side::Own.index()] =
-            Some(MergeInput { next_index: current.next_index, live: current.connected, opened_ms, ..member });
+        if let Some(own) = &mut self.members[Side::Own.index()] {
+            own.next_index = current.next_index;
+            own.live = current.connected;
+            own.last_frame_ms = self.now_ms;
+        }
         self.update_active_sides(self.now_ms);
     }
 

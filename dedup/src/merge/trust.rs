@@ -11,6 +11,10 @@ const AGREED_MS: u64 = 5_000;
 impl<P> Merge<P> {
     /// Tests an assumed alignment against an entry that both subscriptions have had time to deliver. Returns the side that has failed.
     pub(super) fn test_assumption(&mut self, entry: &WindowEntry, lacks: [bool; 2]) -> Option<Side> {
+        // A subscription cannot lack what was sent before it took effect.
+        if self.members.iter().flatten().any(|member| member.has_marks && Some(entry.created_at_ms) < member.ready_ms()) {
+            return None;
+        }
         let is_unique = self.window.is_unique(entry.fingerprint);
         Side::BOTH.into_iter().find_map(|side| {
             let member = self.members[side.index()].as_mut()?;
@@ -27,7 +31,8 @@ impl<P> Merge<P> {
                 (false, true) if counts => -1,
                 _ => return None,
             };
-            let failed = balance.count(entry.shape, step, entry.created_at_ms)?;
+            let held = member.held.iter().filter(|held| held.shape == entry.shape).count();
+            let failed = balance.count(entry.shape, step, held as i32, entry.created_at_ms)?;
             Some(if failed == FailedRole::Follower { side } else { side.other() })
         })
     }

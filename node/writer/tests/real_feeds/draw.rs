@@ -1,6 +1,6 @@
 //! Seeds, and the feeds that are drawn from them.
 
-use std::{env, ops::Range};
+use std::env;
 
 use crate::{
     cluster::Cluster,
@@ -10,10 +10,15 @@ use crate::{
 
 pub(crate) const SEEDS: u64 = 400;
 
-pub(crate) fn seeds() -> Range<u64> {
-    let setting = |name| env::var(name).ok().map(|value| value.parse::<u64>().expect("a number"));
+/// Returns the seeds that `TWINFEED_SEED` lists, or else a range.
+pub(crate) fn seeds() -> Vec<u64> {
+    let number = |text: &str| text.parse::<u64>().expect("a number");
+    if let Ok(listed) = env::var("TWINFEED_SEED") {
+        return listed.split(',').map(number).collect();
+    }
+    let setting = |name| env::var(name).ok().map(|value| number(&value));
     let from = setting("TWINFEED_SEEDS_FROM").unwrap_or(0);
-    setting("TWINFEED_SEED").map_or(from..from + setting("TWINFEED_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1)
+    (from..from + setting("TWINFEED_SEEDS").unwrap_or(SEEDS)).collect()
 }
 
 pub(crate) fn pick<T: Copy>(prng: &mut Prng, values: &[T]) -> T {

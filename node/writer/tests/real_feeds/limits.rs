@@ -95,7 +95,7 @@ fn undecidable_feeds_stay_within_their_measured_error() {
     for case in CASES {
         let (mut runs, mut wrong_runs, mut wrong_messages) = (0, [0; 2], [0; 2]);
         // A tenth of the seeds, because every run is long.
-        for seed in seeds().step_by(10) {
+        for seed in seeds().into_iter().step_by(10) {
             let mut prng = Prng::new(!seed);
             let feed = (case.feed)(draw_feed(&mut prng), &mut prng);
             let mut cluster = Cluster::new(feed, seed);

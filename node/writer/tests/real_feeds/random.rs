@@ -121,7 +121,7 @@ fn check(name: &str, run: impl Fn(u64) -> Run, holds: impl Fn(&Verdict) -> bool)
             bad.push(seed);
         }
     }
-    let runs = seeds().count() as u64;
+    let runs = seeds().len() as u64;
     println!(
         "{name}: {runs} runs, {faults} faults, {stalls} never redundant, {} failed; in total {total:?}",
         bad.len()
