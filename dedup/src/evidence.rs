@@ -235,9 +235,10 @@ impl SamplePair {
 /// position is not before `from_ms`, when both subscriptions have all their channels.
 pub(crate) fn live_cut(pair: &SamplePair, from_ms: u64, is_shared: impl Fn(Shape) -> bool) -> Option<CleanCut> {
     let counts = |first: CleanCut, last: CleanCut, is_long: bool| {
-        // Two long preambles can be equal although messages were sent between them.
-        let are_apart = pair.may_be_preamble(last) && pair.lag_ms(last).unsigned_abs() > SKEW_MS;
-        let is_level = is_long && pair.is_newest(last) && !are_apart;
+        // A frame that follows two equal preambles may be older than the reference's.
+        let is_preamble = pair.may_be_preamble(last) && pair.lasts_ms(first, last) < BURST_MS;
+        let is_followed = is_preamble && last.joiner + 1 < pair.joiner.keys.len();
+        let is_level = is_long && pair.is_newest(last) && !is_followed;
         pair.at(last).0.at_ms >= from_ms
             && pair.is_timely(last)
             && (is_level || pair.shows_position(first, last, is_long) || pair.is_live_stream(first, last))
@@ -248,7 +249,8 @@ pub(crate) fn live_cut(pair: &SamplePair, from_ms: u64, is_shared: impl Fn(Shape
     });
     let by_anchors = || {
         let end = pair.settled()?;
-        let anchors = pair.anchors(|anchor| anchor.joiner < end.joiner && pair.lag_ms(anchor).unsigned_abs() <= pair.span_ms);
+        let anchors =
+            pair.anchors(|anchor| anchor.joiner < end.joiner && pair.lag_ms(anchor).unsigned_abs() <= pair.span_ms);
         let last = *anchors.first()?;
         let steady = anchors.into_iter().take_while(|a| pair.lag_ms(*a).abs_diff(pair.lag_ms(last)) <= RUN_MS_MIN);
         let mut firsts = steady.skip(ANCHORS_MIN - 1).filter(|first| pair.lasts_ms(*first, last) >= RUN_MS_MIN);

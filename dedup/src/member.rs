@@ -173,6 +173,11 @@ impl<P> MergeInput<P> {
         self.subscribed.map(|subscribed| subscribed.at_ms + subscribed.confirmation.allowance_ms())
     }
 
+    /// Like [`Self::ready_ms`], once the subscription has been alive past that time.
+    pub(crate) fn proven_since_ms(&self) -> Option<u64> {
+        self.ready_ms().filter(|ready_ms| self.alive_ms >= *ready_ms)
+    }
+
     /// Returns the time until which the subscription may lack some of its channels.
     #[inline]
     pub(crate) fn subscribing_until_ms(&self) -> u64 {

@@ -11,6 +11,7 @@ mod added;
 mod channels;
 mod comparison;
 mod delivery;
+mod experiment;
 mod expiry;
 mod external;
 mod frames;

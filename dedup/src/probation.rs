@@ -33,8 +33,8 @@ impl Trust {
 pub(crate) struct UnmatchedBalance {
     /// Per kind: the leader's messages minus the follower's.
     kinds: Vec<(Shape, i32)>,
-    /// The start time and message count of the current burst.
-    burst: (u64, u32),
+    /// The start time and message count of the current burst, of the leader's messages and of the follower's.
+    bursts: [(u64, u32); 2],
 }
 
 /// The subscription at fault when an assumed alignment fails.
@@ -65,15 +65,12 @@ impl UnmatchedBalance {
     pub(crate) fn count(&mut self, shape: Shape, step: i32, held: i32, at_ms: u64) -> Option<FailedRole> {
         let position = self.position(shape);
         self.kinds[position].1 += step;
-        self.burst =
-            if at_ms >= self.burst.0 + UNMATCHED_WITHIN_MS { (at_ms, 1) } else { (self.burst.0, self.burst.1 + 1) };
-        match self.kinds[position].1 {
-            balance if balance <= -IMBALANCE_MAX => Some(FailedRole::Leader),
-            balance if balance - held >= IMBALANCE_MAX => Some(FailedRole::Follower),
-            _ if self.burst.1 < UNMATCHED_MAX && self.kinds.len() <= KINDS_MAX => None,
-            _ if step < 0 => Some(FailedRole::Leader),
-            _ => Some(FailedRole::Follower),
-        }
+        let burst = &mut self.bursts[usize::from(step < 0)];
+        *burst = if at_ms >= burst.0 + UNMATCHED_WITHIN_MS { (at_ms, 1) } else { (burst.0, burst.1 + 1) };
+        let balance = self.kinds[position].1;
+        let excess = if step < 0 { -balance } else { balance - held };
+        let has_failed = excess >= IMBALANCE_MAX || burst.1 >= UNMATCHED_MAX || self.kinds.len() > KINDS_MAX;
+        has_failed.then_some(if step < 0 { FailedRole::Leader } else { FailedRole::Follower })
     }
 }
 

@@ -81,7 +81,8 @@ impl<P> Merge<P> {
         let (content, shape) = (self.content_of(&frame), (self.inspector.shape)(&frame.payload));
         let member = self.members[side.index()].as_ref().filter(|member| member.has_marks);
         // The standby's connection may be older than its relay.
-        let sent_after_ms = member.map(|it| if side == Side::Own { it.alive_ms.max(it.opened_ms) } else { it.alive_ms });
+        let sent_after_ms =
+            member.map(|it| if side == Side::Own { it.alive_ms.max(it.opened_ms) } else { it.alive_ms });
         let sample =
             FrameSample { fingerprint: frame.fingerprint, content, index: frame.index, at_ms, sent_after_ms, shape };
         if let Some(joining) = self.joining_mut(side) {

@@ -32,7 +32,7 @@ impl<P> Merge<P> {
         if standing == Standing::Trusted && member.held.is_empty() {
             member.probation = None;
         }
-        let may_be_stuck = member.is_repeating() || member.is_waiting() || self.lags(side);
+        let may_be_stuck = member.is_waiting() || self.window.has(frame.fingerprint);
         let is_doubted = (standing != Standing::Trusted || may_be_stuck) && self.other_carries(side);
         if !is_doubted && self.guess(2).is_none() || self.options.has(MergeBug::NoHolding) {
             return Some(frame);
@@ -76,11 +76,10 @@ impl<P> Merge<P> {
     /// recurs is ordinary data, unless the subscription delivers nothing else.
     fn recognise(&self, side: Side, member: &MergeInput<P>, frame: &Frame<P>, at_ms: u64) -> (bool, bool) {
         let content = self.content_of(frame);
-        let echoes_held_frame = member.echoes > 0
-            && member.held.back().is_some_and(|last| {
-                let is_equal = last.frame.fingerprint == frame.fingerprint && self.content_of(&last.frame) == content;
-                is_equal && (last.is_repeat || !last.is_known)
-            });
+        let echoes_held_frame = member.held.iter().rev().take(self.options.interleave_frames_max).any(|last| {
+            let is_equal = last.frame.fingerprint == frame.fingerprint && self.content_of(&last.frame) == content;
+            is_equal && (last.is_repeat || !last.is_known)
+        });
         if echoes_held_frame {
             return (true, true);
         }
@@ -203,7 +202,9 @@ impl<P> Merge<P> {
         if member.probation.is_some() || !last.is_some_and(|last| last.is_repeat && last.shape != shape) {
             // A message within the skew of a repeat does not show that the connection went on after it.
             let may_be_stuck = |held: &HeldFrame<P>| {
-                held.is_repeat && self.now_ms < held.at_ms + SKEW_MS && self.ledger.had_taken_effect(member.id, held.at_ms)
+                held.is_repeat
+                    && self.now_ms < held.at_ms + SKEW_MS
+                    && self.ledger.had_taken_effect(member.id, held.at_ms)
             };
             let passed = member.held.partition_point(|held| held.is_passed).min(position);
             for held in member.held.range_mut(passed..position).take_while(|held| !may_be_stuck(held)) {

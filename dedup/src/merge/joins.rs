@@ -91,7 +91,6 @@ impl ReferenceComparison<'_> {
     pub(super) fn at(&self, cut: CleanCut) -> Alignment {
         Alignment::new(self.aligned, self.skipped, CleanCut { ring: self.skipped + cut.ring, ..cut })
     }
-
 }
 
 impl<P> Merge<P> {
@@ -156,14 +155,6 @@ impl<P> Merge<P> {
     pub(super) fn subscribing_until_ms(&self) -> u64 {
         let live = self.members.iter().flatten().filter(|member| member.live);
         live.map(MergeInput::subscribing_until_ms).max().unwrap_or(0)
-    }
-
-    /// Returns a random alignment now and then, for an experiment.
-    fn guess_alignment(&self, side: Side) -> Option<Alignment> {
-        let with = self.compare_with(side, ReferenceSource::Other).filter(|_| self.guess(5) == Some(0))?;
-        let cut = CleanCut { ring: self.guess(with.reference.len() + 1)?, joiner: self.guess(with.joiner.len() + 1)? };
-        let trust = if self.guess(3) == Some(0) { Trust::assumed() } else { Trust::Matched };
-        Some(Alignment { trust, ..with.at(cut) })
     }
 
     pub(super) fn find_continuation(&self, side: Side) -> Option<Alignment> {

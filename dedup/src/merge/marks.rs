@@ -128,24 +128,6 @@ impl<P> Merge<P> {
         std::mem::take(&mut self.gaps)
     }
 
-    /// Applies a change that tests the ledger.
-    #[cfg(feature = "faults")]
-    pub fn experiment(&mut self, experiment: crate::Experiment) {
-        self.ledger.set_bug(experiment.bug);
-        self.guess_seed = experiment.guess_seed;
-    }
-
-    /// Returns a random number below `choices` if this merge is to guess at random, which only an experiment asks for.
-    #[inline]
-    pub(super) fn guess(&self, choices: usize) -> Option<usize> {
-        let seed = self.guess_seed.filter(|_| cfg!(feature = "faults"))?;
-        let [own, standby] = self.counts.received;
-        let state =
-            [self.now_ms, own, standby, self.counts.accepted, self.counts.discarded.iter().sum(), choices as u64];
-        let hash = xxhash_rust::xxh3::xxh3_64_with_seed(state.map(u64::to_le_bytes).as_flattened(), seed);
-        Some(hash as usize % choices)
-    }
-
     pub(super) fn position(&self) -> Position {
         Position { now_ms: self.now_ms, assigned: self.queue.assigned() }
     }

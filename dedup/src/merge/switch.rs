@@ -21,7 +21,6 @@ use crate::{DiscardReason, Fingerprint, Frame, Notice, Shape};
 /// Upper bound on the silence timeout of a reference, which is otherwise 1.5 times its longest recent pause.
 const SILENCE_TIMEOUT_MS_MAX: u64 = 60_000;
 
-
 impl<P> Merge<P> {
     /// Returns whether the other subscription is live and delivers, or is expected to deliver, the same messages.
     pub(super) fn has_reference(&self, side: Side) -> bool {
@@ -100,7 +99,11 @@ impl<P> Merge<P> {
         if self.now_ms < last_news_ms + silence_ms {
             return None;
         }
-        let unanswered = self.unanswered(side, &with);
+        let mut unanswered = self.unanswered(side, &with);
+        // A reference that has proven itself cannot lack what was sent before it took effect.
+        if let Some(ready_ms) = other.proven_since_ms() {
+            unanswered.retain(|sample| sample.at_ms >= ready_ms);
+        }
         let (first, last) = (unanswered.first()?, unanswered.last()?);
         // Frames that merely arrived late, as through a slow relay, do not show that the feed has gone on.
         if last.sent_after_ms.is_some_and(|sent_after_ms| sent_after_ms < last_news_ms + SKEW_MS) {
@@ -134,14 +137,13 @@ impl<P> Merge<P> {
             return true;
         }
         let is_overdue = joining.first_ms().is_some_and(|first_ms| now_ms >= first_ms + ALLOWANCE_MS);
-        let is_started =
-            !*live || is_subscribed || is_overdue || joining.reference_silent_since_ms.is_some() || {
-                let mut own = Recurring::default();
-                joining.samples().any(|sample| {
-                    own.note(sample.shape, sample.at_ms);
-                    self.kinds.contains(sample.shape) || own.contains(sample.shape)
-                })
-            };
+        let is_started = !*live || is_subscribed || is_overdue || joining.reference_silent_since_ms.is_some() || {
+            let mut own = Recurring::default();
+            joining.samples().any(|sample| {
+                own.note(sample.shape, sample.at_ms);
+                self.kinds.contains(sample.shape) || own.contains(sample.shape)
+            })
+        };
         // A subscription that fell behind starts with frames that are already written, so wait for the end of its backlog.
         let wait_ms = if joining.lags { self.options.span_ms } else { self.options.fiat_wait_ms };
         is_started && now_ms >= joining.no_reference_since_ms.get_or_insert(now_ms).saturating_add(wait_ms)
@@ -242,7 +244,7 @@ impl<P> Merge<P> {
     fn is_starting(&self, side: Side) -> bool {
         let first =
             self.members[side.other().index()].as_ref().filter(|other| Some(other.id) == self.first && other.live);
-        let first = first.filter(|first| first.ready_ms().is_none_or(|ready_ms| first.alive_ms < ready_ms));
+        let first = first.filter(|first| first.proven_since_ms().is_none());
         let with = first.and_then(|_| self.compare_with(side, ReferenceSource::Other));
         with.zip(first).is_some_and(|(with, first)| {
             let live = self.unanswered(side, &with);

@@ -255,7 +255,8 @@ impl<P> Merge<P> {
         }
         let stage = AlignmentState::Aligned(Aligned { slot, ring: Ring::new(&self.options), redundant_from: 0 });
         let opened_ms = current.first_ms.map_or(self.now_ms, |first_ms| times.local_ms(first_ms));
-        self.members[Side::Own.index()] = Some(MergeInput { opened_ms, ..MergeInput::new(current.id, stage, self.now_ms) });
+        self.members[Side::Own.index()] =
+            Some(MergeInput { opened_ms, ..MergeInput::new(current.id, stage, self.now_ms) });
         for received in current.history {
             let (fingerprint, index, at_ms) = (received.fingerprint, received.index, times.local_ms(received.at_ms));
             if let Some(own) = &mut self.members[Side::Own.index()] {

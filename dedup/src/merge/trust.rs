@@ -12,7 +12,8 @@ impl<P> Merge<P> {
     /// Tests an assumed alignment against an entry that both subscriptions have had time to deliver. Returns the side that has failed.
     pub(super) fn test_assumption(&mut self, entry: &WindowEntry, lacks: [bool; 2]) -> Option<Side> {
         // A subscription cannot lack what was sent before it took effect.
-        if self.members.iter().flatten().any(|member| member.has_marks && Some(entry.created_at_ms) < member.ready_ms()) {
+        if self.members.iter().flatten().any(|member| member.has_marks && Some(entry.created_at_ms) < member.ready_ms())
+        {
             return None;
         }
         let is_unique = self.window.is_unique(entry.fingerprint);

@@ -11,7 +11,7 @@ use crate::{
 /// The state of the marks in one relay session.
 #[derive(Debug, Default)]
 pub(super) struct MarkRelay {
-    /// The owner has been told that this standby supplies marks.
+    /// This standby has declared to the owner that it supplies marks.
     is_declared: bool,
     /// The subscription that was the second standby's, and continues the topic from its position.
     pub(super) continuing: Option<SubscriptionId>,

@@ -249,11 +249,6 @@ impl Cluster {
         self.run_ms(if is_half_open { 26_000 } else { 0 } + subscribing_ms);
         self.is_publishing = false;
         self.run_ms(16_000);
-        // Without pongs, only the timeout ends the wait for a stuck connection once the feed is silent.
-        let is_stuck = self.server.connections.values().any(|connection| matches!(connection.health, Health::Stuck(_)));
-        if is_stuck && !self.server.feed.answers_pings {
-            self.run_ms(16_000);
-        }
     }
 
     // --- observing and running ---

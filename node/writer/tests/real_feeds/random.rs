@@ -10,6 +10,15 @@ use crate::{
     server::{Content, Feed, Health},
 };
 
+/// Seeds beyond the usual range that have exposed a defect.
+const SINGLE_REGRESSIONS: &[u64] = &[
+    1077, 1146, 1473, 1864, 10645, 10718, 10915, 11040, 11359, 11794, 12002, 12559, 12801, 12997, 13120, 13333, 13508,
+    13541, 14407, 14780, 15149, 15300, 16293, 16401, 16449, 16851, 17203, 17480, 18642, 18718, 20094, 20432, 20998,
+    21318, 21915, 22131, 22573, 23121, 24877, 25037, 25059, 27051,
+];
+const ANY_REGRESSIONS: &[u64] =
+    &[1269, 2885, 10369, 10941, 11004, 12191, 12198, 12662, 12895, 13279, 15024, 16460, 16925, 17602, 22889];
+
 /// A run's verdict, feed and counters.
 struct Run {
     feed: Feed,
@@ -146,6 +155,15 @@ fn single_faults_on_a_redundant_stream_are_exact() {
 #[test]
 fn any_faults_lose_nothing_outside_a_gap() {
     check("any_faults", |seed| run(seed, Mode::Any, |_| {}), is_reported);
+}
+
+#[test]
+fn seeds_that_have_exposed_a_defect_pass() {
+    let is_inexact = |seed: &&u64| !run(**seed, Mode::Single, |_| {}).verdict.is_exact();
+    let loses = |seed: &&u64| !is_reported(&run(**seed, Mode::Any, |_| {}).verdict);
+    let single: Vec<_> = SINGLE_REGRESSIONS.iter().filter(is_inexact).collect();
+    let any: Vec<_> = ANY_REGRESSIONS.iter().filter(loses).collect();
+    assert!(single.is_empty() && any.is_empty(), "single_faults fails with {single:?}, and any_faults with {any:?}");
 }
 
 #[cfg(feature = "faults")]
