@@ -211,25 +211,25 @@ async fn read(
         let (fetcher, spec, mut waiting) = (fetcher.clone(), attempt.spec.clone(), std::mem::take(&mut unchecked));
         let options = attempt.kafka.clone();
         let fetch = move || {
-            let (mut consumed, mut replaced) = (fetcher.fetch(records_max, BATCH_BYTES_MAX)?, None);
-            consumed.retain(|record| {
-                let Some(written) = waiting.remove(&record.origin) else { return true };
+            let mut consumed = Vec::new();
+            for record in fetcher.fetch(records_max, BATCH_BYTES_MAX)? {
+                let Some(written) = waiting.remove(&record.origin) else {
+                    consumed.push(record);
+                    continue;
+                };
                 let is_new = record.offset >= written.next;
                 // Only compaction can remove that record. Otherwise a marker or an aborted record is in its place.
                 let differs = if is_new {
-                    keeps_every_record(&options, &record.origin.topic)
+                    keeps_every_record(&options, &record.origin.topic)?
                 } else {
-                    fingerprint(record) != written.fingerprint
+                    fingerprint(&record) != written.fingerprint
                 };
                 if differs {
-                    replaced = Some(record.origin.clone());
+                    return Ok((Err(record.origin), waiting));
                 }
-                is_new
-            });
-            match replaced {
-                Some(partition) => Ok((Err(partition), waiting)),
-                None => Ok((Ok((Batch::decode(consumed, &spec.chain)?, fetcher.positions())), waiting)),
+                consumed.extend(is_new.then_some(record));
             }
+            Ok((Ok((Batch::decode(consumed, &spec.chain)?, fetcher.positions())), waiting))
         };
         let fetched;
         (fetched, unchecked) = blocking(fetch).await?;

@@ -147,12 +147,17 @@ impl TopicClient {
     /// Returns the rules of the topics that Kafka describes. This needs an ACL (DescribeConfigs) that nothing else
     /// does.
     pub(crate) fn rules(&self, topics: &[&str], deadline: Instant) -> Vec<(String, TopicRules)> {
+        self.rules_if_answered(topics, deadline).unwrap_or_default()
+    }
+
+    /// Like [`Self::rules`], but returns `None` if no broker has answered.
+    pub(crate) fn rules_if_answered(&self, topics: &[&str], deadline: Instant) -> Option<Vec<(String, TopicRules)>> {
         let deadline = deadline.min(Instant::now() + Duration::from_millis(RULES_MS_MAX));
-        let Some(first) = topics.first() else { return Vec::new() };
+        let Some(first) = topics.first() else { return Some(Vec::new()) };
         // Use a broker that has just answered. Otherwise the request would go to the controller, and wait until there
         // is one.
         let broker = self.readable.metadata(Some(first), deadline).map(|metadata| metadata.orig_broker_id());
-        let Ok(broker @ 0..) = broker else { return Vec::new() };
+        let Ok(broker @ 0..) = broker else { return None };
         let response = self.wait_for(async {
             let asked: Vec<_> = topics.iter().map(|topic| ResourceSpecifier::Topic(topic)).collect();
             self.admin.describe_configs(&asked, &admin_options(time_left(deadline)).broker_id(broker)).await
@@ -161,14 +166,14 @@ impl TopicClient {
             Ok(Ok(response)) => response,
             failed => {
                 tracing::debug!(?topics, error = ?failed.err(), "cannot read topic configurations");
-                return Vec::new();
+                return None;
             }
         };
         let of_topic = |response: ConfigResource| match &response.specifier {
             OwnedResourceSpecifier::Topic(topic) => Some((topic.clone(), rules(&response)?)),
             _ => None,
         };
-        response.into_iter().filter_map(Result::ok).filter_map(of_topic).collect()
+        Some(response.into_iter().filter_map(Result::ok).filter_map(of_topic).collect())
     }
 
     /// Creates these topics and returns those that Kafka refused. Fails if no broker answers.

@@ -168,10 +168,12 @@ impl SinkGroup {
     }
 }
 
-/// Returns whether Kafka confirms that a topic is not compacted.
-pub(crate) fn keeps_every_record(options: &Options, topic: &str) -> bool {
-    let rules = options.lookup().map(|client| client.rules(&[topic], Instant::now() + REQUEST_TIMEOUT));
-    rules.is_ok_and(|rules| rules.iter().any(|(_, rules)| !rules.compacted))
+/// Returns whether Kafka confirms that a topic is not compacted. A lookup without an answer is an error.
+pub(crate) fn keeps_every_record(options: &Options, topic: &str) -> Result<bool, TaskError> {
+    let deadline = Instant::now() + REQUEST_TIMEOUT;
+    let rules = options.lookup().ok().and_then(|client| client.rules_if_answered(&[topic], deadline));
+    let unanswered = || TaskError::Unavailable(format!("Kafka has not answered whether topic {topic} is compacted"));
+    Ok(rules.ok_or_else(unanswered)?.iter().any(|(_, rules)| !rules.compacted))
 }
 
 /// A record as it is in Kafka.
