@@ -66,7 +66,7 @@ mod tests {
     fn a_loss_in_a_period_called_complete_fails_any_scenario() {
         let mut seen = Observation::default();
         seen.books.findings.extend(judge(&record(3, 20_000, 19_000, None)));
-        let without_invariants = ScenarioInfo { invariants: &[], ..ScenarioInfo::new("story", &[1], "a story") };
+        let without_invariants = ScenarioInfo { invariants: &[], ..ScenarioInfo::new("example", &[1], "an example") };
         let result = RunResult::evaluate(&without_invariants, 1, false, &seen);
         assert_eq!(result.verdict, Verdict::Fail);
         assert!(result.reasons[0].contains("messages 100 to 400"), "{:?}", result.reasons);

@@ -1,4 +1,4 @@
-//! The gaps that a stream has reported, and which of them each partition has yet to be told.
+//! The gaps that a stream has reported, and which of them each partition's records do not carry yet.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,7 +9,7 @@ use twinfeed_writer::completeness::{GapCause, ReportedGap};
 pub(crate) const GAP_HEADER: &str = "tf.gap";
 /// Maximum number of entries in the log, and so in one header, which then has about 6 kB.
 const ENTRIES_MAX: usize = 64;
-/// Maximum number of partitions of time-based topics to remember. One that is forgotten is told everything again.
+/// Maximum number of partitions of time-based topics to remember. One that is forgotten gets all gaps again.
 const DATED_PARTITIONS_MAX: usize = 4_096;
 
 /// An element of the header `tf.gap`. Persisted in records: never rename a field.
@@ -38,8 +38,8 @@ impl GapEntry {
 
 /// The latest gaps that this node has reported for one stream. Partitions are identified by their numbers in acks.
 ///
-/// A partition counts as told only once a record in it is known to be committed. So a transaction that is aborted, or
-/// whose outcome is unknown, leads to a repeated list and never to a missing one.
+/// A gap counts as written to a partition only once a record with it is known to be committed. So a transaction that is
+/// aborted, or whose outcome is unknown, leads to a repeated list and never to a missing one.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct GapLog {
     /// Oldest first. The last one has the number `total`.
@@ -50,7 +50,7 @@ pub(crate) struct GapLog {
     /// The number of entries in `epoch`.
     count_in_epoch: u32,
     /// For each partition, `total` at the time of its last committed record.
-    told: BTreeMap<i32, u64>,
+    written: BTreeMap<i32, u64>,
 }
 
 impl GapLog {
@@ -78,7 +78,7 @@ impl GapLog {
 
     /// Returns the entries that the next record of this partition must list, oldest first.
     pub(crate) fn untold(&self, partition: i32) -> Vec<GapEntry> {
-        let mut missing = self.total - self.told.get(&partition).copied().unwrap_or(0);
+        let mut missing = self.total - self.written.get(&partition).copied().unwrap_or(0);
         let mut untold = Vec::new();
         for entry in self.entries.iter().rev() {
             if missing == 0 {
@@ -96,15 +96,15 @@ impl GapLog {
         if self.total == 0 {
             return;
         }
-        let is_new = self.told.insert(partition, self.total).is_none();
-        if is_new && self.told.range(..0).nth(DATED_PARTITIONS_MAX).is_some() {
-            self.told.retain(|number, _| *number >= 0 || *number == partition);
+        let is_new = self.written.insert(partition, self.total).is_none();
+        if is_new && self.written.range(..0).nth(DATED_PARTITIONS_MAX).is_some() {
+            self.written.retain(|number, _| *number >= 0 || *number == partition);
         }
     }
 
     /// Notes that the numbers now identify the partitions of another topic.
     pub(crate) fn forget_partitions(&mut self) {
-        self.told.clear();
+        self.written.clear();
     }
 }
 

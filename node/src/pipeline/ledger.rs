@@ -1,4 +1,4 @@
-//! The actor's state for carrying one stream's ledger into its topics: the gaps that each partition has been told, and
+//! The actor's state for carrying one stream's ledger into its topics: the gaps that each partition's records carry, and
 //! when an idle stream next says how far it is complete.
 
 use std::{
@@ -56,7 +56,7 @@ impl TopicLedger {
         }
     }
 
-    /// Notes that the stream has another topic, which has been told nothing. A write in flight goes to the former one.
+    /// Notes that the stream has another topic, which carries no gap yet. A write in flight goes to the former one.
     pub(super) fn topic_changed(&mut self) {
         self.is_carried = false;
         Arc::make_mut(&mut self.gaps).forget_partitions();

@@ -86,7 +86,7 @@ mod tests {
         Batch { target, records: Arc::new(sequences.iter().map(record).collect()), conversion: None }
     }
 
-    /// Returns a ledger with one gap, which partition 0 has been told.
+    /// Returns a ledger with one gap, which has been written to partition 0.
     fn ledger() -> StreamLedger {
         let mut gaps = GapLog::default();
         gaps.add(7, 1, &[ReportedGap::new(10, 20, GapCause::BufferFull)]);
@@ -98,8 +98,8 @@ mod tests {
     fn only_the_first_record_of_an_untold_partition_lists_the_gap() {
         let mut batches = [batch(0, &[4, 8]), batch(1, &[5, 6])];
         let fields = ledger().add_to(&mut batches, |_| 1_000);
-        let told = LedgerFields { complete_through_ms: 30, last_sequence: 8, gap_count: 1, is_after_gap: false };
-        assert_eq!(fields, [told, LedgerFields { is_after_gap: true, ..told }]);
+        let known = LedgerFields { complete_through_ms: 30, last_sequence: 8, gap_count: 1, is_after_gap: false };
+        assert_eq!(fields, [known, LedgerFields { is_after_gap: true, ..known }]);
 
         let records: Vec<&OutRecord> = batches.iter().flat_map(|batch| batch.records.iter()).collect();
         let has_list: Vec<bool> = records.iter().map(|record| record.converted.is_some()).collect();
