@@ -137,7 +137,7 @@ impl Window {
     /// deliver whatever the server sent after `alive_ms`.
     pub(crate) fn advance(&mut self, slot: Slot, read_ms: u64, alive_ms: u64) {
         let progress = &mut self.progress[slot.index()];
-        progress.at_ms = progress.at_ms.max(read_ms.min(alive_ms));
+        progress.at_ms = progress.at_ms.max(alive_ms);
         progress.read_ms = progress.read_ms.max(read_ms);
     }
 

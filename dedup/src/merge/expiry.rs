@@ -11,10 +11,9 @@ impl<P> Merge<P> {
         let span_ms = self.options.span_ms;
         for side in Side::BOTH.into_iter().filter(|side| !self.watch.is_behind(*side)) {
             let Some(member) = &self.members[side.index()] else { continue };
-            let alive_ms = if member.has_marks { member.alive_ms } else { u64::MAX };
-            if let Some((aligned, read_ms)) = member.aligned().zip(self.watch.read_ms(side, span_ms)) {
-                self.window.advance(aligned.slot, read_ms, alive_ms);
-            }
+            let Some(slot) = member.aligned().map(|aligned| aligned.slot) else { continue };
+            let read_ms = self.watch.read_ms(side, span_ms).unwrap_or(0);
+            self.window.advance(slot, read_ms, if member.has_marks { member.alive_ms } else { read_ms });
         }
         let standby = self.members[Side::Standby.index()].as_ref().and_then(MergeInput::aligned);
         let Some(oldest_ms) = standby.map(|aligned| self.window.oldest_ms(aligned.slot)) else { return };

@@ -128,7 +128,7 @@ impl<P> Merge<P> {
         if again {
             self.note_repetition(side, frame, at_ms);
         } else {
-            self.confirm_repeats(shape);
+            self.confirm_repeats(frame);
             if shape != Shape::UNKNOWN && Side::BOTH.into_iter().all(|side| self.can_continue(side)) {
                 self.kinds.note_data(shape);
             }
@@ -210,11 +210,12 @@ impl<P> Merge<P> {
         }
     }
 
-    /// Notes that both subscriptions have delivered a message of this kind, so neither is stuck in it.
+    /// Notes that both subscriptions have delivered a message of this frame's kind, so neither is stuck in it.
     #[inline]
-    fn confirm_repeats(&mut self, shape: Shape) {
+    fn confirm_repeats(&mut self, frame: &Frame<P>) {
+        let shape = || (self.inspector.shape)(&frame.payload);
         for member in self.members.iter_mut().flatten() {
-            member.unconfirmed_repeat.take_if(|repeat| [repeat.shape, Shape::UNKNOWN].contains(&shape));
+            member.unconfirmed_repeat.take_if(|repeat| [repeat.shape, Shape::UNKNOWN].contains(&shape()));
         }
     }
 }

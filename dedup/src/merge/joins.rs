@@ -241,9 +241,9 @@ impl<P> Merge<P> {
         self.window.close_for(slot, |ordinal, entry| {
             entry.seen.contains(reference) && !open.contains(&ordinal) || written.binary_search(&ordinal).is_ok()
         });
-        // The joining subscription cannot lack what arrived before it connected.
-        let opened_ms = self.members[side.index()].as_ref().map_or(0, |member| member.opened_ms);
-        let is_due = |ordinal: &u64| self.window.get(*ordinal).is_some_and(|entry| entry.created_at_ms >= opened_ms);
+        // An older entry may be part of the reference's preamble, which the joining subscription never delivers.
+        let is_due =
+            |ordinal: &u64| self.window.get(*ordinal).is_some_and(|it| it.created_at_ms + SKEW_MS >= self.now_ms);
         let compared_from = open.iter().copied().filter(is_due).min().unwrap_or_else(|| self.window.next_ordinal());
         let Some((subscription, _, joining)) = self.assign_slot(side, slot, compared_from) else { return };
         self.notify(Notice::Aligned { subscription, after_frames: joining.received() });
