@@ -109,7 +109,8 @@ impl Machines {
         [
             (CONNECT, self.connect.as_ref().map_or(CONNECT, |worker| &worker.address).to_owned()),
             ("sleep 3600", "sleep 10".to_owned()),
-            ("./dev demo", "twinfeed demo".to_owned()),
+            // The mock keeps only 5 MB, which at the default rate would require the verifier never to lag by 3 s.
+            ("./dev demo", "twinfeed demo --rate 300".to_owned()),
             ("10.0.0.11:9092,10.0.0.12:9092,10.0.0.13:9092", self.kafka.clone()),
             ("10.0.0.11:9092", self.kafka.clone()),
             ("10.0.0.", format!("{}.", self.net)),

@@ -25,6 +25,9 @@ const DATA: [&str; 6] = ["text", "properties", "toml", "json", "yaml", "python"]
 /// Line prefixes that mark a command, which a `text` block must not hold.
 const COMMANDS: [&str; 8] = ["wsctl ", "twinfeed ", "cargo ", "just ", "docker ", "deploy/", "$ ", "sudo "];
 
+/// The number of lines that are shown of a failing command.
+const LAST_LINES: usize = 25;
+
 fn pages() -> Vec<Page> {
     page::all().unwrap()
 }
@@ -229,7 +232,9 @@ fn follow(machines: &mut Machines, step: &Step) -> Result<()> {
         Some((_, code)) => code.split(' ').next().unwrap_or_default().parse().context("an exit code")?,
         None => 0,
     };
-    ensure!(code == wanted, "`{command}` ended with {code}:\n{printed}");
+    // A failing command says why at the end of its output.
+    let last: Vec<&str> = printed.lines().skip(printed.lines().count().saturating_sub(LAST_LINES)).collect();
+    ensure!(code == wanted, "`{command}` ended with {code}, after:\n{}", last.join("\n"));
     let missing = shape::first_missing(shown, &printed);
     ensure!(
         missing.is_none(),

@@ -1,6 +1,13 @@
 //! The demo's Kafka: a real cluster given by the user, or librdkafka's in-process mock.
 
-use rdkafka::{mocking::MockCluster, producer::DefaultProducerContext};
+use std::time::Duration;
+
+use rdkafka::{
+    ClientConfig,
+    consumer::{BaseConsumer, Consumer as _},
+    mocking::MockCluster,
+    producer::DefaultProducerContext,
+};
 
 use super::Error;
 
@@ -25,6 +32,15 @@ impl Kafka {
             Self::Real(bootstrap) => bootstrap.clone(),
             Self::Mock(mock) => mock.bootstrap_servers(),
         }
+    }
+
+    /// Returns the number of records that the mock has received, including those that it has deleted since. Blocks.
+    pub(super) fn received_by_mock(&self, topic: &str) -> Option<u64> {
+        let Self::Mock(mock) = self else { return None };
+        let consumer: BaseConsumer =
+            ClientConfig::new().set("bootstrap.servers", mock.bootstrap_servers()).create().ok()?;
+        let (_, end) = consumer.fetch_watermarks(topic, 0, Duration::from_secs(10)).ok()?;
+        end.try_into().ok()
     }
 
     /// Returns a note for the user on what this Kafka can demonstrate.

@@ -75,6 +75,11 @@ pub(super) async fn run(args: Args) -> Result<bool, Error> {
             return failed.map(|()| false);
         }
     };
+    if verdict.lost > 0 && kafka.received_by_mock(&topic) >= Some(verdict.written + verdict.lost) {
+        let why = "the verifier fell behind, and the mock Kafka, which keeps only 5 MB, deleted records before they were \
+                   read; lower --rate, or use a real Kafka with --bootstrap";
+        return Err(Error::Io { what: "the demo has no verdict".to_owned(), source: std::io::Error::other(why) });
+    }
     demo.screen.verdict(&verdict.line());
     for finding in &verdict.findings {
         demo.screen.verdict(&format!("  {finding}"));
