@@ -132,6 +132,27 @@ async fn an_operator_may_set_only_a_position() {
 }
 
 #[tokio::test]
+async fn a_position_from_kafka_connect_continues_at_a_whole_line_with_a_notice() {
+    for (text, position, lines, notice) in [
+        ("äöü€€\nzwei\ndrei\n", 11, &["drei"][..], "continues at byte 18"),
+        ("äöü€€\nzwei\ndrei\n", 6, &["zwei", "drei"], "continues at byte 13"),
+        ("ä\nb\n", 2, &["b"], "continues at byte 3"),
+        ("😀😀\r\nb\r\nc\r\n", 6, &["b", "c"], "continues at byte 10"),
+        ("ää\nb\nc\n", 5, &["b", "c"], "is read as bytes"),
+        ("abc\nd\n", 2, &["d"], "inside a line"),
+    ] {
+        let site = Site::new();
+        site.write(FILE, text);
+        let mut reader = site.reader(&[]);
+        let [partition, offset] = [json!({"filename": site.path(FILE)}), json!({"position": position})]
+            .map(|value| value.as_object().unwrap().clone());
+        reader.offsets = vec![SourceOffset { partition, offset }];
+        assert_eq!(reader.drain().await, lines, "{text} {position}");
+        assert!(reader.notices.contains(notice), "{}", reader.notices);
+    }
+}
+
+#[tokio::test]
 async fn a_stored_offset_keeps_its_meaning() {
     let site = Site::new();
     site.write(FILE, "abcdef\n");

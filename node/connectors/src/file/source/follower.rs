@@ -17,6 +17,7 @@ use twinfeed_transform::{
 use super::{
     FileSource,
     cursor::Cursor,
+    given_position::{self, Meaning},
     lines::{self, Chunk, LINE_BYTES_MAX, Line, Skip},
 };
 use crate::{
@@ -157,6 +158,9 @@ impl Follower {
             polled.notices.push(self.copied_notice());
             return Ok(false);
         }
+        if self.cursor.position > 0 && self.cursor.fingerprint.is_none() {
+            self.move_to_whole_line(&current, polled)?;
+        }
         let entry = current.entry()?;
         let progress = self.read(&current, false, polled)?;
         if progress == Progress::Truncated {
@@ -171,6 +175,27 @@ impl Follower {
             return Ok(progress == Progress::AtEnd);
         }
         self.finish_rotated(current, &entry, view, polled)
+    }
+
+    /// Corrects a position that this connector did not store, so that no part of a line becomes a record.
+    fn move_to_whole_line(&mut self, current: &Opened, polled: &mut Polled) -> Result<(), TaskError> {
+        let position = self.cursor.position;
+        let outcome = match given_position::meaning(current, position)? {
+            Meaning::Bytes => return Ok(()),
+            Meaning::Characters(byte) => {
+                self.cursor.position = byte;
+                format!("counts characters, as Kafka Connect does; reading continues at byte {byte}")
+            }
+            Meaning::Either => "is read as bytes; if Kafka Connect stored it, some lines are written again".to_owned(),
+            Meaning::InsideLine => {
+                self.cursor.skip = Some(Skip::Line);
+                "is inside a line; reading continues at the next line. If Kafka Connect stored the position, some lines \
+                 may be written again"
+                    .to_owned()
+            }
+        };
+        polled.notices.push(format!("the position {position} in {} {outcome}", self.config.file));
+        Ok(())
     }
 
     /// Leaves a file that has lost the configured name, once its writer has left it. `entry` predates the last read.

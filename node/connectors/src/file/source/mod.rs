@@ -2,6 +2,7 @@
 
 mod cursor;
 mod follower;
+mod given_position;
 mod lines;
 
 use std::{
