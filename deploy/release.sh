@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds a release: an archive, a .deb, an .rpm, an SBOM, their checksums, and the image if a Docker engine answers.
+# Builds a release: an archive, a .deb, an .rpm, the Helm chart, an SBOM, their checksums, and the image if a Docker engine answers.
 # `./dev release` installs the tools and runs this script.
 #
 #   --binaries DIR   package `twinfeed` and `wsctl` from DIR, built from this checkout, instead of compiling them
@@ -89,6 +89,12 @@ build_archive() {
     gzip -n "-$gzip_level" >"$files/$name.tar.gz"
 }
 
+# Writes what `helm package` would: the chart's directory, with files in place of its links.
+build_chart() {
+  tar -C "$here/helm" --dereference --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -c twinfeed |
+    gzip -n "-$gzip_level" >"$files/twinfeed-$(sed -n 's/^version: //p' "$here/helm/twinfeed/Chart.yaml").tgz"
+}
+
 build_deb() {
   local root=$work/deb/debian/twinfeed libraries
   local doc=$root/usr/share/doc/twinfeed
@@ -175,6 +181,7 @@ stage
 build_archive
 build_deb
 build_rpm
+build_chart
 (cd "$files" && sha256sum -- twinfeed* >SHA256SUMS)
 cp "$files"/* "$out/"
 say "built version $version of commit $commit in $out:"

@@ -59,7 +59,7 @@ build() {
   done
   cd "$root/srv/1"
   sha256sum --check SHA256SUMS
-  prints 4 grep -c . SHA256SUMS
+  prints 5 grep -c . SHA256SUMS
   local name
   for name in tokio rdkafka librdkafka openssl curl sqlite aws-lc; do
     jq -e --arg name "$name" 'any(.components[]; .name == $name and (.version | test("^[0-9]+\\.")))' ./*.cdx.json

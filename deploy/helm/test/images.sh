@@ -2,7 +2,7 @@
 # Builds images from this machine's files, as archives in the format of `docker save`, so that no registry is needed.
 
 # What the chart's scripts and the test use of the Debian base in deploy/Dockerfile.
-BASE_PROGRAMS=(/usr/bin/{dash,grep,head,printenv,sed,sleep,sort,tr})
+BASE_PROGRAMS=(/usr/bin/{dash,date,grep,head,printenv,rm,sed,sleep,sort,tail,tr})
 
 # image NAME:TAG CONFIG PROGRAM...: packs the programs and their libraries. CONFIG is the image's configuration as JSON.
 image() {

@@ -25,6 +25,8 @@ CHART=$ROOT/deploy/helm/twinfeed
 . "$HERE/values.sh"
 # shellcheck source=deploy/helm/test/steps.sh
 . "$HERE/steps.sh"
+# shellcheck source=deploy/helm/test/outages.sh
+. "$HERE/outages.sh"
 
 # Measures what can still be measured, however the step ended.
 end_step() {

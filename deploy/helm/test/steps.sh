@@ -43,6 +43,12 @@ step_rollouts() {
     note "rollout $number took $((SECONDS - began)) s"
   done
   settle 3
+  before=$(pod_ids)
+  ! helm upgrade twinfeed "$CHART" --reuse-values --set config.cluster.heartbeat=often --timeout "$TIMEOUT" ||
+    problem "an upgrade to an invalid configuration was accepted"
+  (($(replaced_since "$before") == 0)) || problem "the invalid configuration restarted a pod"
+  # Clears the refused upgrade from the release's status.
+  upgrade_release
 }
 
 owner() { ctl connector describe "$CONNECTOR" -o json | jq -er '[.. | .owner? | strings][0]'; }

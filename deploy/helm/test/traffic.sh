@@ -6,6 +6,8 @@ SILENCE_MS_MAX=1000
 # Traffic after a step's last action, in which the verifier would see late writes of a former owner.
 AFTERMATH_S=2
 FEED='' VERIFIER='' CONNECTOR='' FLOWING_SINCE=''
+# Set by a step that stops every node. Missing messages must then lie within a reported gap.
+EXPECTS_GAP=''
 
 # start_feed [OPTION]...: names the step's connector and topic, and starts the feed and the verifier.
 start_feed() {
@@ -15,7 +17,7 @@ start_feed() {
   FEED=$!
   wait_until 10 is_listening "$FEED_ADDRESS"
   "$BINARIES/twinfeed" verify --follow --json --quiet --bootstrap "$BOOTSTRAP" --topic "$CONNECTOR" --feed "http://$FEED_ADDRESS" \
-    --topic-wait-ms 300000 >"$STEP/verdict.json" 2>"$STEP/verifier.log" &
+    --topic-wait-ms 300000 ${EXPECTS_GAP:+--gaps "$STEP/events.jsonl"} >"$STEP/verdict.json" 2>"$STEP/verifier.log" &
   VERIFIER=$!
 }
 
@@ -40,6 +42,7 @@ judge_traffic() {
   sleep "$AFTERMATH_S"
   flowed=$((SECONDS - FLOWING_SINCE - 1))
   ctl events --last 1000 >"$STEP/events.txt"
+  ctl events --last 1000 -o jsonl >"$STEP/events.jsonl"
   curl --silent --fail --max-time 10 --request POST "http://$FEED_ADDRESS/finish" || problem "the feed could not be ended"
   if ! wait_until 60 has_ended "$VERIFIER"; then
     problem "the verifier did not end"
@@ -49,9 +52,10 @@ judge_traffic() {
   VERIFIER=''
   sent=$(verdict sent)
   [[ -z $sent ]] || record sent "$sent"
+  at_most duplicated "$(verdict duplicated)" 0
+  [[ -z $EXPECTS_GAP ]] || return 0
   ((${sent:-0} >= flowed * RATE * 9 / 10)) || problem "the feed sent ${sent:-no} messages in $flowed s, too few for its rate"
   at_most lost "$(verdict lost)" 0
-  at_most duplicated "$(verdict duplicated)" 0
   at_most silence_ms "$(verdict longest_silence_ms)" "$SILENCE_MS_MAX"
 }
 

@@ -5,6 +5,8 @@
 GOOD_VALUES=(
   replicas=1 replicas=4 replicas=9
   'spread.machines=none,spread.zones=none'
+  'service.type=LoadBalancer,service.annotations.a=b,serviceAccount.create=false,serviceAccount.name=default'
+  'recovery.pod=twinfeed-1,recovery.confirm=true,commonLabels.team=feeds'
   'networkPolicy.enabled=false,podDisruptionBudget.enabled=false'
   'fullnameOverride=a-name-of-fifty-characters-which-is-the-most-there,connectors.a.connector\.class=a'
   "image.digest=sha256:$(printf '%064d' 0),image.pullPolicy=Always,image.pullSecrets={registry}"
@@ -13,10 +15,11 @@ GOOD_VALUES=(
   'extraVolumes[0].name=in,extraVolumes[0].configMap.name=in,extraVolumeMounts[0].name=in,extraVolumeMounts[0].mountPath=/in'
 )
 BAD_VALUES=(
-  kafka.bootstrap= kafka.bootstrap=no-port kafka.bootstrap=kafka://kafka:9092 kafka.properties.sasl.mechanism=PLAIN
+  kafka.bootstrap=no-port kafka.bootstrap=kafka://kafka:9092 kafka.properties.sasl.mechanism=PLAIN
   replicas=0 replicas=2 replicas=10 replicas=three replica=3
   tls.source=none tls.source=secret tls.source=certManager tls.secretName=ignored tls.issuerRef.name=ignored
   config.cluster.members=a config.listen.allow_unprotected=true config.tls.internal=off config.access.root_token=a config.limit.a=1
+  config.feeds.port=443 config.cluster.hearbeat=1s affinity.nodeAfinity.a=b service.type=ExternalName backup.keep=0
   connectors.a.name=a connectors.a=a 'secrets.files={Not_A_Name}' 'networkPolicy.adminFrom[0].pods=a'
   image.pullPolicy=Sometimes image.digest=latest persistence.size=8GB resources.requests.memory=lots
   rollout.readinessPath=/livez rollout.terminationGracePeriodSeconds=5 spread.zones=yes fullnameOverride=Twinfeed
@@ -91,6 +94,7 @@ step_values() {
   for values in "${BAD_VALUES[@]}"; do
     [[ $(render --set "$values" 2>&1 || true) == *"specifications of the schema"* ]] || problem "the schema does not refuse $values"
   done
+  [[ $(render --set kafka.bootstrap= 2>&1 || true) == *"set kafka.bootstrap to"* ]] || problem "a missing kafka.bootstrap is not explained"
   note "tried $count good and ${#BAD_VALUES[@]} bad sets of values"
   kubectl delete namespace values --wait=false
 }

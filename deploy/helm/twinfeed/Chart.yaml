@@ -4,6 +4,6 @@ description: Streams WebSocket feeds into Kafka, reading each twice and writing 
 type: application
 version: 0.1.0
 appVersion: "0.1.0"
-# The first version that deletes the volumes of scaled-down pods by default.
+# The first version that knows a StatefulSet's retention policy for volumes by default.
 kubeVersion: ">=1.27.0-0"
 keywords: [kafka, websocket, kafka-connect]

@@ -25,7 +25,7 @@ config: {}
 # Connector configurations by name, applied after each install and upgrade. Removing an entry does not delete its connector.
 connectors: {}
 
-# Existing Secrets for feeds, databases and Kafka. Anyone who may create a connector can use all of them.
+# Existing Secrets for feeds, databases and Kafka. config.secrets.scopes limits them to certain connectors.
 secrets:
   # Key KEY of Secret NAME becomes ${file:/etc/twinfeed/secrets/NAME/KEY}, and follows changes of the Secret.
   files: []
@@ -101,7 +101,36 @@ monitoring:
     labels:
       grafana_dashboard: "1"
 
+service:
+  # ClusterIP, NodePort or LoadBalancer. Callers outside the namespace also need networkPolicy.adminFrom.
+  type: ClusterIP
+  annotations: {}
+
+# An Ingress for the status page and the REST API, if `host` is set. The controller must use HTTPS towards the pods.
+ingress:
+  host: ""
+  className: ""
+  # A Secret with the host's certificate. Default: the controller's own.
+  tlsSecret: ""
+  annotations: {}
+
+# A CronJob that writes backups to an existing PersistentVolumeClaim, if `claimName` is set. It needs backupKeySecret.
+backup:
+  claimName: ""
+  schedule: "17 * * * *"
+  # The number of backups that are kept.
+  keep: 48
+
+# After the loss of a majority: `pod` stops all nodes and shows the plan for that pod's volume, and `confirm` carries it out.
+recovery:
+  pod: ""
+  confirm: false
+
 serviceAccount:
+  # If false, the account must exist.
+  create: true
+  # Default: the prefix of all object names.
+  name: ""
   # For workload identity, such as an IAM role for Amazon MSK.
   annotations: {}
 
@@ -123,6 +152,10 @@ securityContext:
 
 # Prefix of all object names, and the cluster's name. Default: the release name, plus `-twinfeed` unless it contains that.
 fullnameOverride: ""
+# Labels of all objects and pods.
+commonLabels: {}
+# For the nodes. A podAntiAffinity replaces that of spread.machines.
+affinity: {}
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}

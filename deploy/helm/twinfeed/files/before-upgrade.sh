@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs before an upgrade or a rollback changes any pod. Retires the nodes that REPLICAS no longer includes, and refuses a change
-# that would end the quorum. NAME is the StatefulSet's name.
+# that would end the quorum or that a node would not start with. NAME is the StatefulSet's name, NODE_CONFIG the new node.toml, and
+# SURPLUS_VOLUMES lists the volumes that are deleted if this script succeeds.
 set -eu
 
 fail() {
@@ -23,7 +24,13 @@ is_scaling_down() {
   printenv "$variable" >/dev/null
 }
 
+# The check reports files and variables that only the nodes have, but does not fail for them.
+printf '%s\n' "$NODE_CONFIG" | TWINFEED_NAME=joining TWINFEED_ACCESS__ROOT_TOKEN=only-for-this-check \
+  TWINFEED_LISTEN__ADVERTISE_INTERNAL=joining:7400 TWINFEED_LISTEN__ADVERTISE_ADMIN=joining:9090 \
+  twinfeed config check --config /dev/stdin || fail "a node would refuse these values; no pod was changed"
+
 if ! members=$(list_members); then
+  [ -z "${SURPLUS_VOLUMES-}" ] || fail "cannot tell whether ${SURPLUS_VOLUMES}may be deleted while the cluster does not respond; use --no-hooks"
   ! is_scaling_down || fail "cannot retire nodes while the cluster does not respond; repair it with the present number of replicas first"
   echo "The cluster does not respond. The upgrade goes ahead, because it may be the repair."
   exit 0

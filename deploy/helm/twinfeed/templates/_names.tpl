@@ -19,6 +19,29 @@ app.kubernetes.io/component: node
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- include "twinfeed.commonLabels" . }}
+{{- end -}}
+
+{{/* The user's labels, each on a new line. They cannot replace those that select the chart's objects. */}}
+{{- define "twinfeed.commonLabels" -}}
+{{- range $key, $value := .Values.commonLabels }}
+{{- if has $key (list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" "app.kubernetes.io/version" "app.kubernetes.io/managed-by" "helm.sh/chart") }}
+{{- fail (printf "the chart sets the label %s itself; remove it from commonLabels" $key) }}
+{{- end }}
+{{ quote $key }}: {{ quote $value }}
+{{- end }}
+{{- end -}}
+
+{{- define "twinfeed.serviceAccount" -}}
+{{- .Values.serviceAccount.name | default (include "twinfeed.name" .) -}}
+{{- end -}}
+
+{{/* The names of the volumes that belong to no replica, separated by spaces. Empty without access to the API server. */}}
+{{- define "twinfeed.surplusVolumes" -}}
+{{- range $ordinal := untilStep (int .Values.replicas) 9 1 -}}
+{{- $claim := printf "data-%s-%d" (include "twinfeed.name" $) $ordinal -}}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}{{ $claim }} {{ end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The start of an object's metadata. Takes the root context and a suffix for the name. */}}
@@ -69,6 +92,7 @@ The number of nodes in cluster.members. Further nodes join these, so scaling abo
 {{/* A certificate's names as a JSON list. They cover the schema's maximum of replicas, so scaling needs no new certificate. */}}
 {{- define "twinfeed.certificateNames" -}}
 {{- $names := list (printf "%s.%s.svc" (include "twinfeed.name" .) .Release.Namespace) -}}
+{{- $names = append $names (printf "%s-status.%s.svc" (include "twinfeed.name" .) .Release.Namespace) -}}
 {{- range until 9 -}}
 {{- $names = append $names (include "twinfeed.host" (list $ .)) -}}
 {{- end -}}

@@ -46,8 +46,9 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- end -}}
 
 {{/*
-A pod that runs a script from files/ with `wsctl`. Takes a dictionary of `root`, `script`, and optionally `input`: the name of a
-Secret to mount at /etc/twinfeed/input. The script is inline, because a pre-upgrade job would mount the previous release's copy.
+A pod that runs a script from files/ with `wsctl`. Takes a dictionary of `root` and `script`, and optionally `input` (a Secret to
+mount at /etc/twinfeed/input), `claim` (a volume to mount at /backups) and `env` (further variables). The script is inline, because
+a pre-upgrade job would mount the previous release's copy.
 */}}
 {{- define "twinfeed.scriptPod" -}}
 {{- $root := .root -}}
@@ -71,6 +72,10 @@ containers:
       - name: WSCTL_ENDPOINTS
         value: {{ include "twinfeed.endpoints" $root | quote }}
       {{- include "twinfeed.wsctlEnv" $root | nindent 6 }}
+      {{- range $name, $value := .env }}
+      - name: {{ $name }}
+        value: {{ quote $value }}
+      {{- end }}
     resources:
       requests: {cpu: 50m, memory: 64Mi}
       limits: {memory: 256Mi}
@@ -80,7 +85,15 @@ containers:
       {{- if .input }}
       - {name: input, mountPath: /etc/twinfeed/input, readOnly: true}
       {{- end }}
+      {{- if .claim }}
+      - {name: backups, mountPath: /backups}
+      {{- end }}
 volumes:
+  {{- with .claim }}
+  - name: backups
+    persistentVolumeClaim:
+      claimName: {{ quote . }}
+  {{- end }}
   - name: config
     configMap:
       name: {{ include "twinfeed.name" $root }}
@@ -114,9 +127,14 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels:
-        {{- include "twinfeed.releaseSelector" .root | nindent 8 }}
-        app.kubernetes.io/component: job
+      {{- include "twinfeed.jobLabels" .root | nindent 6 }}
     spec:
       {{- include "twinfeed.scriptPod" . | nindent 6 }}
+{{- end -}}
+
+{{- define "twinfeed.jobLabels" -}}
+labels:
+  {{- include "twinfeed.releaseSelector" . | nindent 2 }}
+  app.kubernetes.io/component: job
+  {{- include "twinfeed.commonLabels" . | indent 2 }}
 {{- end -}}

@@ -1,9 +1,14 @@
+{{- if dig "create" true .Values.serviceAccount -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  {{- include "twinfeed.metadata" (list . "") | nindent 2 }}
+  name: {{ include "twinfeed.serviceAccount" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "twinfeed.labels" . | nindent 4 }}
   {{- with .Values.serviceAccount.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 automountServiceAccountToken: false
+{{- end }}

@@ -3,12 +3,29 @@ apiVersion: v1
 kind: Service
 metadata:
   {{- include "twinfeed.metadata" (list . "") | nindent 2 }}
+  {{- with (.Values.service).annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector:
     {{- include "twinfeed.nodeSelector" . | nindent 4 }}
   ports:
     - {name: admin, port: 9090, targetPort: admin}
     - {name: connect, port: 8083, targetPort: connect}
+---
+# For the status page: all pods, because none is ready without a quorum.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "twinfeed.metadata" (list . "-status") | nindent 2 }}
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "twinfeed.nodeSelector" . | nindent 4 }}
+  ports:
+    - {name: https, port: 8083, targetPort: connect, appProtocol: https}
 ---
 # For the StatefulSet and for Prometheus: all pods.
 apiVersion: v1

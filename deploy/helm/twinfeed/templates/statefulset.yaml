@@ -4,14 +4,14 @@ kind: StatefulSet
 metadata:
   {{- include "twinfeed.metadata" (list . "") | nindent 2 }}
 spec:
-  replicas: {{ .Values.replicas }}
+  replicas: {{ if (.Values.recovery).pod }}0{{ else }}{{ .Values.replicas }}{{ end }}
   serviceName: {{ $name }}-headless
   # No pod is ready without a quorum, so they must start together.
   podManagementPolicy: Parallel
   minReadySeconds: {{ .Values.rollout.minReadySeconds }}
   persistentVolumeClaimRetentionPolicy:
-    # A retired node cannot return with its old volume.
-    whenScaled: Delete
+    # Scaling to 0 must lose nothing. retired-volumes.yaml deletes the volumes of retired nodes.
+    whenScaled: Retain
     whenDeleted: Retain
   selector:
     matchLabels:
@@ -19,28 +19,28 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "twinfeed.nodeSelector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+        {{- merge (include "twinfeed.nodeSelector" . | fromYaml) .Values.podLabels (.Values.commonLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         {{- $checksum := dict "checksum/config" (include "twinfeed.nodeConfig" . | sha256sum) }}
         {{- merge $checksum .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "twinfeed.pod" . | nindent 6 }}
-      serviceAccountName: {{ $name }}
+      serviceAccountName: {{ include "twinfeed.serviceAccount" . }}
       # A Service called twinfeed-secret-… would otherwise set variables that connectors can read.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.rollout.terminationGracePeriodSeconds }}
       {{- $pods := dict "matchLabels" (include "twinfeed.nodeSelector" . | fromYaml) }}
       {{- $machine := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
-      {{- if eq .Values.spread.machines "required" }}
+      {{- $spread := dict
+        "required" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $machine))
+        "preferred" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $machine))) }}
+      {{- $affinity := deepCopy (.Values.affinity | default dict) }}
+      {{- if and (hasKey $spread .Values.spread.machines) (not $affinity.podAntiAffinity) }}
+      {{- $_ := set $affinity "podAntiAffinity" (get $spread .Values.spread.machines) }}
+      {{- end }}
+      {{- with $affinity }}
       affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            {{- list $machine | toYaml | nindent 12 }}
-      {{- else if eq .Values.spread.machines "preferred" }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            {{- list (dict "weight" 100 "podAffinityTerm" $machine) | toYaml | nindent 12 }}
+        {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- if ne .Values.spread.zones "none" }}
       topologySpreadConstraints:
@@ -54,55 +54,7 @@ spec:
         - name: twinfeed
           {{- include "twinfeed.container" . | nindent 10 }}
           args: [node, --config, /etc/twinfeed/config/node.toml]
-          env:
-            - name: TWINFEED_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            # Kubernetes 1.35 and later copy this label from the machine. Without it, the node has no zone.
-            - name: TWINFEED_ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            # Below the volume's root, which the node does not own.
-            - name: TWINFEED_DATA_DIR
-              value: /var/lib/twinfeed/data
-            - name: TWINFEED_LISTEN__ADVERTISE_INTERNAL
-              value: $(TWINFEED_NAME).{{ .Release.Namespace }}.svc:7400
-            - name: TWINFEED_LISTEN__ADVERTISE_ADMIN
-              value: $(TWINFEED_NAME).{{ .Release.Namespace }}.svc:9090
-            # Not references: a connector can read whatever a reference can.
-            - name: TWINFEED_ACCESS__ROOT_TOKEN
-              valueFrom:
-                secretKeyRef:
-                  name: {{ include "twinfeed.rootTokenSecret" . | quote }}
-                  key: token
-            {{- with .Values.storeKeySecret }}
-            - name: TWINFEED_SECRETS__STORE_KEY
-              valueFrom:
-                secretKeyRef:
-                  name: {{ quote . }}
-                  key: key
-            {{- end }}
-            {{- with .Values.backupKeySecret }}
-            - name: TWINFEED_SECRETS__BACKUP_KEY
-              valueFrom:
-                secretKeyRef:
-                  name: {{ quote . }}
-                  key: key
-            {{- end }}
-            {{- include "twinfeed.wsctlEnv" . | nindent 12 }}
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          {{- with .Values.secrets.env }}
-          envFrom:
-            {{- range . }}
-            - prefix: TWINFEED_SECRET_
-              secretRef:
-                name: {{ quote . }}
-            {{- end }}
-          {{- end }}
+          {{- include "twinfeed.nodeEnv" (list . "") | nindent 10 }}
           ports:
             - {name: internal, containerPort: 7400}
             - {name: admin, containerPort: 9090}
@@ -126,33 +78,9 @@ spec:
             failureThreshold: 3
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
-          volumeMounts:
-            - {name: data, mountPath: /var/lib/twinfeed}
-            - {name: config, mountPath: /etc/twinfeed/config, readOnly: true}
-            - {name: tls, mountPath: /etc/twinfeed/tls, readOnly: true}
-            {{- range $index, $secret := .Values.secrets.files }}
-            - {name: secret-{{ $index }}, mountPath: /etc/twinfeed/secrets/{{ $secret }}, readOnly: true}
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+          {{- include "twinfeed.nodeMounts" . | nindent 10 }}
       volumes:
-        - name: config
-          configMap:
-            name: {{ $name }}
-        - name: tls
-          secret:
-            secretName: {{ include "twinfeed.tlsSecret" . | quote }}
-            defaultMode: 288 # 0440
-        {{- range $index, $secret := .Values.secrets.files }}
-        - name: secret-{{ $index }}
-          secret:
-            secretName: {{ quote $secret }}
-            defaultMode: 288 # 0440
-        {{- end }}
-        {{- with .Values.extraVolumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "twinfeed.nodeVolumes" . | nindent 8 }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
