@@ -37,6 +37,27 @@ pub(crate) struct Definition {
     pub(crate) config: Config,
     /// The state after creation, if the file specifies one.
     pub(crate) initial_state: Option<TargetState>,
+    /// It has run on a Kafka Connect worker, whose defaults it may rely on.
+    pub(crate) is_from_connect: bool,
+}
+
+impl Definition {
+    /// Returns a warning if the connector's records may change because its worker supplied a converter. `has_default`
+    /// says whether the cluster supplies a key instead.
+    pub(crate) fn converter_warning(&self, has_default: impl Fn(&str) -> bool) -> Option<String> {
+        // Without a transform or a table, there are no keys or their format does not matter.
+        let uses_keys = self.config.contains_key("transforms") || self.config.contains_key("pk.mode");
+        let used = ["value.converter"].into_iter().chain(uses_keys.then_some("key.converter"));
+        let missing: Vec<&str> = used.filter(|key| !self.config.contains_key(*key) && !has_default(key)).collect();
+        (self.is_from_connect && !missing.is_empty()).then(|| {
+            format!(
+                "it does not set {}, so Kafka Connect used its worker's (usually JsonConverter, which adds an envelope), \
+                 and its records may change format; copy the worker's converter settings into the connector, or into the \
+                 nodes' connector_defaults",
+                missing.join(" and ")
+            )
+        })
+    }
 }
 
 /// The content of one file.

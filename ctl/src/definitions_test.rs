@@ -10,7 +10,7 @@ fn parsed(text: &str, file: &str) -> Vec<Definition> {
 
 fn definition(name: Option<&str>, pairs: &[(&str, &str)]) -> Definition {
     let config = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    Definition { name: name.map(str::to_owned), config, initial_state: None }
+    Definition { name: name.map(str::to_owned), config, ..Definition::default() }
 }
 
 #[test]
@@ -21,7 +21,7 @@ fn json_is_accepted_in_every_form_that_connect_and_wsctl_use() {
     assert_eq!(parsed(&format!("[{one}]"), "-"), [btc()]);
     assert_eq!(parsed(&format!(r#"{{"items":[{one}]}}"#), "-"), [btc()]);
     let expanded = format!(r#"{{"btc":{{"info":{one}}}}}"#);
-    assert_eq!(parsed(&expanded, "-"), [btc()], "GET /connectors?expand=info");
+    assert_eq!(parsed(&expanded, "-"), [Definition { is_from_connect: true, ..btc() }], "GET /connectors?expand=info");
     let bare = definition(Some("btc"), &[("a", "b"), ("name", "btc")]);
     assert_eq!(parsed(r#"{"name":"btc","a":"b"}"#, "-"), [bare]);
     let paused = parsed(r#"{"name":"btc","config":{},"initial_state":"PAUSED"}"#, "-");
@@ -48,7 +48,7 @@ fn a_strimzi_resource_is_parsed_as_a_connector() {
     let text = "apiVersion: kafka.strimzi.io/v1\nkind: KafkaConnector\nmetadata:\n  name: btc\n  labels: {a: b}\nspec:\n  \
                 class: X\n  tasksMax: 1\n  state: stopped\n  config:\n    kafka.topic: t\n";
     let mut expected = definition(Some("btc"), &[("connector.class", "X"), ("kafka.topic", "t"), ("tasks.max", "1")]);
-    expected.initial_state = Some(TargetState::Stopped);
+    (expected.initial_state, expected.is_from_connect) = (Some(TargetState::Stopped), true);
     assert_eq!(parsed(text, "f.yml"), [expected]);
 }
 
@@ -109,6 +109,20 @@ fn properties_with_any_separator_are_recognised_without_an_extension() {
 fn a_connector_may_be_named_like_a_field() {
     for name in ["config", "items", "kind", "spec"] {
         let listed = format!(r#"{{"{name}":{{"info":{{"name":"{name}","config":{{}},"tasks":[],"type":"source"}}}}}}"#);
-        assert_eq!(parsed(&listed, "-"), [definition(Some(name), &[])]);
+        assert_eq!(parsed(&listed, "-"), [Definition { is_from_connect: true, ..definition(Some(name), &[]) }]);
     }
+}
+
+#[test]
+fn a_connector_from_a_worker_is_warned_of_unless_it_or_the_cluster_names_a_converter() {
+    let warning = |text: &str, default: &str| {
+        let found = parse(text.as_bytes().to_vec(), "json").expect("valid");
+        found.definitions[0].1.converter_warning(|key| key == default).unwrap_or_default()
+    };
+    let expanded = r#"{"a": {"info": {"name": "a", "config": {"file": "f"}}}}"#;
+    assert!(warning(expanded, "").contains("does not set value.converter, "));
+    assert_eq!(warning(expanded, "value.converter"), "");
+    let one = r#"{"name": "a", "config": {"value.converter": "c", "transforms": "t"}, "tasks": []}"#;
+    assert!(warning(one, "").contains("does not set key.converter, "));
+    assert_eq!(warning(r#"{"name": "a", "config": {"file": "f"}}"#, ""), "");
 }

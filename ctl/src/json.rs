@@ -85,6 +85,7 @@ fn status(s: &ConnectorStatus) -> Value {
         "faultsCovered": s.faults_covered,
         "tasks": s.tasks.iter().map(task).collect::<Vec<_>>(),
         "lag": s.lag.map(|lag| lag.to_string()),
+    "waiting": s.waiting,
     })
 }
 
@@ -102,6 +103,7 @@ fn task(t: &Task) -> Value {
         "deadLetters": t.dead_letters.to_string(),
         "lag": t.lag.map(|lag| lag.to_string()),
         "lastCommitTime": moment(t.last_commit_time.as_ref()),
+    "waitingSince": moment(t.waiting_since.as_ref()),
     })
 }
 

@@ -1,53 +1,14 @@
 // Everything that the page changes: first it says what will happen, then it asks, then it says what has happened.
 
+import { field, open } from "./dialog.js";
 import { h, show } from "./elements.js";
 import { ask, keepToken, name } from "./node.js";
 import { millis, some } from "./words.js";
-import { look } from "./watch.js";
 
-const CONNECTOR_CLASS = "io.conduktor.connect.websocket.WebSocketSourceConnector";
-const NEWS_MS = 12_000;
 // There and back. A stream is redundant again within seconds of a move, or something is wrong.
 const DRILL_MOVES = 2;
 const REDUNDANT_MAX_MS = 60_000;
 const ASK_EVERY_MS = 250;
-
-/** Opens a dialog and resolves when it is closed; `act` runs when it is confirmed, and keeps it open when it fails. */
-function open({ title, action, content, act, danger }) {
-  const said = h("p", { class: "refusal", role: "alert" });
-  const go = h("button", { class: danger ? "danger" : "main" }, action);
-  const cancel = h("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
-  const form = h("form", {}, h("h2", { id: "dialog-title" }, title), content, said, h("footer", {}, cancel, go));
-  const dialog = h("dialog", { "aria-labelledby": "dialog-title" }, form);
-  form.onsubmit = async (event) => {
-    event.preventDefault();
-    go.disabled = true;
-    show(said);
-    try {
-      tell(await act(new FormData(form)));
-      dialog.close();
-    } catch (error) {
-      show(said, error.message);
-      go.disabled = false;
-    }
-    look();
-  };
-  document.body.append(dialog);
-  dialog.showModal();
-  return new Promise((resolve) => {
-    dialog.onclose = () => {
-      dialog.remove();
-      resolve();
-    };
-  });
-}
-
-function tell(text) {
-  const news = document.getElementById("news");
-  show(news, text);
-  clearTimeout(tell.timer);
-  tell.timer = setTimeout(() => show(news), NEWS_MS);
-}
 
 export function pause(stream) {
   const content = stream.tasks.length > 0 ? h("p", {}, "The tasks stop, and continue from their offsets when you resume.") : h("p", {}, "The subscriptions and the producer are closed. ", h("b", {}, "Messages that the feed sends until you resume are lost."), " The connector stays assigned to its nodes.");
@@ -68,9 +29,12 @@ export function resume(stream) {
 }
 
 export function restart(stream) {
+  const hasFailed = stream.state === "failed";
+  const isRolled = !hasFailed && stream.redundancy !== "single";
+  const ofFeed = isRolled ? "The subscriptions reconnect one at a time. The node refuses if that would lose messages." : "The subscriptions and the producer restart, and messages that the feed sends meanwhile are lost.";
   const content = [
-    h("p", {}, "The connector has failed: ", h("b", {}, stream.message || "see the logs of its nodes"), "."),
-    h("p", {}, stream.tasks.length > 0 ? "The tasks restart." : "Both subscriptions and the producer restart.", " If the cause persists, the connector fails again."),
+    hasFailed && h("p", {}, "The connector has failed: ", h("b", {}, stream.message || "see the logs of its nodes"), "."),
+    h("p", {}, stream.tasks.length > 0 ? "The tasks restart from their offsets." : ofFeed, hasFailed && " If the cause persists, the connector fails again."),
   ];
   const act = async () => {
     await ask(`../connectors/${name(stream.name)}/restart`, { method: "POST" });
@@ -157,42 +121,6 @@ export function undrain(node) {
     return `${node.name} accepts work again.`;
   };
   return open({ title: `Undrain ${node.name}?`, action: "Undrain", content, act });
-}
-
-function field(label, key, attributes, hint) {
-  const id = `field-${key}`;
-  const tag = attributes.rows ? "textarea" : "input";
-  const described = hint && { "aria-describedby": `${id}-hint` };
-  return [
-    h("label", { for: id }, label),
-    h(tag, { id, name: key, autocomplete: "off", spellcheck: "false", ...described, ...attributes }),
-    hint && h("small", { id: `${id}-hint` }, hint),
-  ];
-}
-
-export function create() {
-  const content = [
-    h("p", {}, "Two nodes will subscribe to the feed, and one of them will write each of its messages once to the topic."),
-    field("Name", "name", { required: true }),
-    field("WebSocket URL", "websocket.url", { required: true, placeholder: "wss://feed.example/ws" }),
-    field("Second URL", "twinfeed.websocket.secondary.url", {}, "Optional: another endpoint of the same feed, for the secondary subscription."),
-    field("Topic", "kafka.topic", { required: true }),
-    field("Subscription message", "websocket.subscription.message", {}, "Optional: the message to send after connecting."),
-    field("Other keys", "others", { rows: 3, placeholder: "key=value" }, "One per line, as in Kafka Connect."),
-  ];
-  const act = async (form) => {
-    const config = { "connector.class": CONNECTOR_CLASS };
-    for (const [key, value] of form) if (value.trim() && !["name", "others"].includes(key)) config[key] = value.trim();
-    for (const line of form.get("others").split("\n").filter((text) => text.trim())) {
-      const at = line.indexOf("=");
-      if (at < 1) throw new Error(`“${line}” is not key=value`);
-      config[line.slice(0, at).trim()] = line.slice(at + 1).trim();
-    }
-    const made = await ask("../connectors", { method: "POST", body: { name: form.get("name").trim(), config } });
-    location.hash = `#/streams/${name(made.name)}`;
-    return `${made.name} is created.`;
-  };
-  return open({ title: "Create a connector", action: "Create", content, act });
 }
 
 /** Asks for a token until the node takes one. */

@@ -20,7 +20,16 @@ export class Refused extends Error {
  * @param {string} path
  * @param {{ method?: string, body?: object, signal?: AbortSignal }} [options]
  */
-export async function ask(path, { method = "GET", body, signal } = {}) {
+export async function ask(path, { body, ...options } = {}) {
+  return JSON.parse((await askText(path, { ...options, body: body && JSON.stringify(body) })) || "{}");
+}
+
+/**
+ * Like `ask`, but sends and returns JSON as text.
+ * @param {string} path
+ * @param {{ method?: string, body?: string, signal?: AbortSignal }} [options]
+ */
+export async function askText(path, { method = "GET", body, signal } = {}) {
   /** @type {Record<string, string>} */
   const headers = { accept: "application/json" };
   const token = sessionStorage.getItem(TOKEN);
@@ -29,11 +38,10 @@ export async function ask(path, { method = "GET", body, signal } = {}) {
   // Without credentials the browser neither asks for a password by itself nor sends one that it remembers.
   /** @type {RequestInit} */
   const options = { method, headers, signal, credentials: "omit", cache: "no-store" };
-  const [response, text] = await read(path, { ...options, body: body && JSON.stringify(body) });
+  const [response, text] = await read(path, { ...options, body });
   const isJson = response.headers.get("content-type")?.startsWith("application/json");
-  const answer = isJson ? JSON.parse(text) : {};
-  if (!response.ok) throw new Refused(response.status, answer.message ?? `the node returned HTTP ${response.status}`);
-  return answer;
+  if (!response.ok) throw new Refused(response.status, (isJson && JSON.parse(text).message) || `the node returned HTTP ${response.status}`);
+  return isJson ? text : "";
 }
 
 /**

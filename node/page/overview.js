@@ -1,10 +1,12 @@
 // The first page: the cluster, what is wrong, and the streams, fifty at a time.
 
 import { Chart } from "./charts.js";
+import { create } from "./create.js";
 import * as dialogs from "./dialogs.js";
 import { h, show } from "./elements.js";
 import { Events } from "./events.js";
 import { ask, name } from "./node.js";
+import { tasks } from "./tasks.js";
 import { look } from "./watch.js";
 import { count, marked, percent, rate, redundancy, silence, some, span, state } from "./words.js";
 
@@ -12,7 +14,7 @@ const at = (id) => document.getElementById(id);
 const form = at("wanted");
 
 // Of the list: what the address of the page does not say is as the node has it.
-const wanted = { sort: "state", reverse: false, page: 0 };
+const wanted = { sort: "state", reverse: false, page: 0, task_page: 0, tasks_apart: true };
 
 const COLUMNS = [
   { sort: "name", title: "Stream" },
@@ -23,7 +25,7 @@ const COLUMNS = [
   { sort: "rate", title: "Rate/s", number: true },
   { sort: "copies", title: "Copies", number: true, wide: true, hint: "Share of the received frames that were duplicates" },
   { sort: "skew", title: "Skew", number: true, wide: true, hint: "Usual delay between the two copies of a message" },
-  { sort: "waiting", title: "Waiting", number: true, hint: "Records waiting for Kafka, or the lag of a connector's tasks" },
+  { sort: "waiting", title: "Waiting", number: true, hint: "Records waiting for Kafka" },
   { sort: "silence", title: "Silent", number: true, wide: true, hint: "Time since the last message on any subscription" },
 ];
 
@@ -41,7 +43,7 @@ export function told(answer) {
     rate: new Chart(at("cluster-rate"), "Written", ["--accent"], ([value]) => `${rate(value)} /s`),
     waiting: new Chart(at("cluster-waiting"), "Waiting for Kafka", ["--accent"], ([value]) => some(value, "record")),
   };
-  events ??= new Events(at("events"), at("takeovers"));
+  events ??= new Events(at("events"), at("events-filter"), at("takeovers"));
   charts.rate.add(head.now_ms, [totals.rate]);
   charts.waiting.add(head.now_ms, [totals.waiting]);
   events.follow(head.events, head.node);
@@ -49,7 +51,10 @@ export function told(answer) {
   show(at("nodes"), nodes(head));
   show(at("found"), found(answer));
   show(at("streams"), streams(answer));
-  show(at("pages"), pages(answer));
+  show(at("pages"), pages(answer, "page"));
+  at("task-section").hidden = totals.tasks === 0;
+  show(at("tasks"), tasks(answer.tasks.rows));
+  show(at("task-pages"), pages(answer.tasks, "task_page"));
   at("create").hidden = head.caller.role === "read";
 }
 
@@ -79,7 +84,8 @@ function nodes({ members, leader, caller }) {
   return h("table", {}, h("thead", {}, h("tr", {}, head, mayMove && h("td"))), h("tbody", {}, members.map(row)));
 }
 
-function found({ found, totals }) {
+function found({ found: streams, tasks, totals }) {
+  const found = streams + tasks.found;
   const trouble = () => want({ page: 0 }, "trouble");
   return [
     found === totals.streams ? count(found) : `${count(found)} of ${count(totals.streams)}`,
@@ -89,6 +95,7 @@ function found({ found, totals }) {
 
 function streams({ streams, head, totals }) {
   if (totals.streams === 0) return h("p", { class: "empty" }, "No connectors yet.");
+  if (totals.streams === totals.tasks) return null;
   if (streams.length === 0) return h("p", { class: "empty" }, "No matching streams.");
   const rows = streams.map((stream) => row(stream, head.now_ms));
   return h("table", { class: "streams" }, h("thead", {}, h("tr", {}, COLUMNS.map(heading))), h("tbody", {}, rows));
@@ -110,8 +117,7 @@ function row(stream, nowMs) {
   const silent = silence(stream, nowMs);
   const said = stream.message || stream.note;
   const runs = stream.state === "running";
-  const hasTasks = stream.tasks.length > 0;
-  const waiting = hasTasks ? stream.lag : stream.state === "unknown" ? null : stream.waiting;
+  const waiting = stream.state === "unknown" ? null : stream.waiting;
   const line = (role) => {
     const subscription = stream.subscriptions.find((line) => line.role === role);
     if (!subscription || ["paused", "stopped"].includes(stream.state)) return "–";
@@ -127,15 +133,15 @@ function row(stream, nowMs) {
     h("td", { class: "wide" }, line("secondary")),
     h("td", { class: "number" }, runs ? rate(stream.rate) : "–"),
     h("td", { class: "number wide" }, stream.received ? percent(stream.copies / stream.received) : "–"),
-    h("td", { class: "number wide" }, runs && !hasTasks ? `${stream.skew_ms} ms` : "–"),
+    h("td", { class: "number wide" }, runs ? `${stream.skew_ms} ms` : "–"),
     h("td", { class: "number" }, waiting === null ? "–" : count(waiting)),
     h("td", { class: "number wide" }, silent === null ? "–" : span(silent)),
   ]);
 }
 
-function pages({ page, pages }) {
+function pages({ page, pages }, key) {
   if (pages === 1) return null;
-  const turn = (text, to) => h("button", { type: "button", disabled: to < 0 || to >= pages, onclick: () => want({ page: to }) }, text);
+  const turn = (text, to) => h("button", { type: "button", disabled: to < 0 || to >= pages, onclick: () => want({ [key]: to }) }, text);
   return [turn("Previous", page - 1), h("span", {}, `Page ${page + 1} of ${pages}`), turn("Next", page + 1)];
 }
 
@@ -146,5 +152,5 @@ function want(change, kind) {
 }
 
 form.addEventListener("submit", (event) => event.preventDefault());
-form.addEventListener("input", () => want({ page: 0 }));
-at("create").addEventListener("click", dialogs.create);
+form.addEventListener("input", () => want({ page: 0, task_page: 0 }));
+at("create").addEventListener("click", create);

@@ -3,9 +3,11 @@
 import { Chart } from "./charts.js";
 import { Coverage } from "./coverage.js";
 import * as dialogs from "./dialogs.js";
+import { edit, offsets, remove, stop } from "./edit.js";
 import { h, show } from "./elements.js";
 import { Events } from "./events.js";
 import { ask, name } from "./node.js";
+import { records } from "./records.js";
 import { count, marked, millis, percent, rate, redundancy, span, state, time } from "./words.js";
 
 const at = (id) => document.getElementById(id);
@@ -23,16 +25,19 @@ export function told({ head, stream, config }) {
   charts ??= {
     rate: new Chart(at("stream-rate"), "Written", ["--accent"], ([value]) => `${rate(value)} /s`),
     latency: new Chart(at("stream-latency"), "Read to commit", ["--accent", "--faint"], ([slow, usual]) => `p99 ${millis(slow)}, p50 ${millis(usual)}`),
+    lag: new Chart(at("stream-lag"), "Lag", ["--accent"], ([value]) => known(value)),
   };
-  events ??= new Events(at("history"));
+  events ??= new Events(at("history"), at("history-filter"));
   if (shown !== stream.name) Object.values(charts).forEach((chart) => chart.clear());
   shown = stream.name;
   charts.rate.add(head.now_ms, [stream.rate]);
   charts.latency.add(head.now_ms, [stream.p99_ms, stream.p50_ms]);
+  charts.lag.add(head.now_ms, [stream.lag]);
   events.follow(head.events, head.node, stream.name);
-  show(at("stream-head"), title(stream, head.caller));
+  show(at("stream-head"), title(stream, config, head.caller));
   const hasTasks = stream.tasks.length > 0;
   at("stream-latency").hidden = hasTasks;
+  at("stream-lag").hidden = !hasTasks;
   at("coverage").hidden = hasTasks;
   coverage ??= new Coverage(at("coverage-timeline"), at("coverage-period"));
   if (!hasTasks) coverage.follow(stream.name);
@@ -42,19 +47,26 @@ export function told({ head, stream, config }) {
   show(at("configuration"), configuration(config));
 }
 
-function title(stream, caller) {
+function title(stream, config, caller) {
   const { level, word, text } = redundancy(stream);
-  const button = (label, act) => h("button", { type: "button", onclick: () => act(stream) }, label);
+  const button = (label, act) => h("button", { type: "button", "data-key": label, onclick: () => act(stream) }, label);
   const isOff = ["paused", "stopped"].includes(stream.state);
   const hasFailed = stream.state === "failed";
-  const actions = caller.role !== "read" && [
+  const [hasTasks, mayChange] = [stream.tasks.length > 0, caller.role !== "read"];
+  const changes = mayChange && [
+    button("Messages", () => records(stream, false)),
+    config["errors.deadletterqueue.topic.name"] && button("Dead letters", () => records(stream, true)),
+    button("Edit", () => edit(stream, config)),
     stream.standby && !isOff && !hasFailed && button("Fail over", dialogs.failover),
     stream.standby && !isOff && !hasFailed && button("Drill", dialogs.drill),
-    hasFailed && button("Restart", dialogs.restart),
+    !isOff && button("Restart", dialogs.restart),
     isOff ? button("Resume", dialogs.resume) : button("Pause", dialogs.pause),
+    hasTasks && stream.state !== "stopped" && button("Stop", stop),
+    button("Delete", remove),
   ];
+  const actions = [hasTasks && button("Offsets", () => offsets(stream, mayChange)), changes];
   return [
-    h("nav", {}, h("a", { href: "#/" }, "All streams")),
+    h("nav", {}, h("a", { href: "#/" }, "All connectors")),
     h("div", { class: "title" }, h("h1", {}, stream.name), state(stream), isOff ? null : marked(level, word), h("span", { class: "actions" }, actions)),
     h("p", {}, stream.message ? marked("warn", h("span", {}, stream.message)) : stream.note || text),
   ];
@@ -99,6 +111,7 @@ function tasks(stream, nowMs) {
 
 function taskFacts(stream) {
   return [
+    ["Class", stream.class],
     ["Topics", stream.topic || "–"],
     ["Lag", known(stream.lag)],
     ["Created", time(stream.created_ms)],

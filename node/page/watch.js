@@ -39,3 +39,4 @@ export function rest() {
 }
 
 document.addEventListener("visibilitychange", look);
+addEventListener("clusterchange", look);

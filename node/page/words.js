@@ -76,11 +76,11 @@ export function marked(level, ...words) {
   return h("span", { class: `marked ${level}` }, h("span", { class: "sign", "aria-hidden": "true" }, SIGNS[level]), ...words);
 }
 
-/** @param {{ state: string }} stream */
+/** @param {{ state: string, is_waiting?: boolean }} stream */
 export function state(stream) {
   /** @type {Record<string, keyof typeof SIGNS>} */
   const levels = { failed: "bad", unassigned: "bad", starting: "warn", running: "good", paused: "off", stopped: "off" };
-  return marked(levels[stream.state] ?? "warn", stream.state);
+  return marked(levels[stream.state] ?? "warn", stream.is_waiting ? "waiting" : stream.state);
 }
 
 /**

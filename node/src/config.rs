@@ -12,6 +12,7 @@ mod findings;
 mod kafka_login;
 mod kafka_properties;
 mod keys;
+mod own_secrets;
 mod preflight;
 mod reference;
 mod secrets;
@@ -221,6 +222,8 @@ pub struct LoadedConfig {
     pub(crate) connectors: ConnectorSettings,
     aws: AwsLogin,
     values: Values,
+    /// The file that was read, if any.
+    file: Option<PathBuf>,
     /// The file's name, as errors show it.
     place: String,
 }
@@ -262,10 +265,7 @@ pub fn load(path: Option<&Path>) -> Result<LoadedConfig, ConfigError> {
     let text = path.map(read).transpose()?.unwrap_or_default();
     let place = path.map_or("from the environment".to_owned(), |path| format!("`{}`", path.display()));
     match parse(&text, &environment(), &hostname()) {
-        Ok(mut loaded) => {
-            loaded.connectors.files.denied.extend(path.map(Path::to_owned));
-            Ok(LoadedConfig { place, ..loaded })
-        }
+        Ok(loaded) => Ok(LoadedConfig { place, file: path.map(Path::to_owned), ..loaded }),
         Err(problems) => Err(ConfigError::Invalid { place, problems }),
     }
 }
@@ -324,7 +324,7 @@ fn validate(
     let problems = checker.problems;
     if problems.is_empty() {
         let warnings = warnings(&config);
-        Ok(LoadedConfig { config, warnings, traces, connectors, aws, values, place: String::new() })
+        Ok(LoadedConfig { config, warnings, traces, connectors, aws, values, file: None, place: String::new() })
     } else {
         Err(problems)
     }

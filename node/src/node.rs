@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use twinfeed_proto::internal::{
     Envelope, presence_service_server::PresenceServiceServer, relay_service_server::RelayServiceServer,
 };
-use twinfeed_wire::{ConnectionPeer, Credentials, Listener};
+use twinfeed_wire::{ConnectionPeer, Listener};
 
 use listeners::{Listeners, serve};
 use options::{admin_limits, dial_options, kafka_options, raft_options, seal, settings, task_settings};
@@ -248,9 +248,9 @@ async fn start(
     );
     let coordinator = coordinator.rebalancing(config.cluster.rebalance);
     let (suspect, suspects) = mpsc::channel(SUSPECTS_MAX);
-    let keys = spawn_credential_reload(config, credentials, &emit, spawner);
+    let keys = spawn_credential_reload(prepared, &emit, spawner);
     let topics = kafka_clients(prepared, &emit, spawner).await;
-    let settings = settings(config, topics, emit, spills);
+    let settings = settings(prepared, topics, emit, spills);
     let (fetch_cluster_id, taps, dial) = (cluster_id_fetcher(&settings), settings.taps.clone(), settings.dial.clone());
     let (kafka, task_settings) = (kafka_options(&settings), task_settings(&settings, prepared));
     let tasks = TaskWorker::new(raft.clone(), task_settings, spawner.clone());
@@ -351,13 +351,9 @@ fn summarize(every: Duration, metrics: &Metrics, spawner: &Spawner) {
 }
 
 /// Starts the tasks that reload the node's certificates and the issuer's keys.
-fn spawn_credential_reload(
-    config: &NodeConfig,
-    credentials: Option<&Credentials>,
-    emit: &coordinator::Emit,
-    spawner: &Spawner,
-) -> IssuerKeys {
-    if let Some(credentials) = credentials.cloned() {
+fn spawn_credential_reload(prepared: &PreparedConfig, emit: &coordinator::Emit, spawner: &Spawner) -> IssuerKeys {
+    let config = &prepared.config;
+    if let Some(credentials) = prepared.credentials.clone() {
         let (node, emit) = (config.name.clone(), emit.clone());
         spawner.spawn(TaskKind::Certificates, "certificates", |_| async move {
             certificates::watch(credentials, node, emit).await;
@@ -366,7 +362,7 @@ fn spawn_credential_reload(
     }
     let keys = IssuerKeys::default();
     if let Some(issuer) = &config.access.issuer {
-        let (keys, issuer, options) = (keys.clone(), issuer.clone(), dial_options(config));
+        let (keys, issuer, options) = (keys.clone(), issuer.clone(), dial_options(prepared));
         spawner.spawn(TaskKind::Certificates, "issuer's keys", |_| async move {
             issuer_keys::refresh(keys, issuer, options).await;
             Ok(())

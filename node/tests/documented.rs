@@ -49,6 +49,19 @@ fn every_metric_of_the_dashboard_and_of_the_page_from_jmx_exists() {
 }
 
 #[test]
+fn every_alert_has_a_summary_and_links_to_a_section_of_the_manual() {
+    for rule in RULES.split("{alert: ").skip(1) {
+        let link =
+            rule.split_once("summary: '").and_then(|(_, rest)| rest.split_once("runbook_url: '")?.1.split('\'').next());
+        let (page, anchor) = link.map(|link| link.split_once('#').unwrap_or((link, ""))).expect(rule);
+        let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(page)).expect(page);
+        let mut headings = text.lines().filter_map(|line| line.strip_prefix("## "));
+        let is_named = |heading: &str| heading.to_lowercase().replace('`', "").replace(' ', "-") == anchor;
+        assert!(anchor.is_empty() || headings.any(is_named), "{page} has no section {anchor}");
+    }
+}
+
+#[test]
 fn every_metric_and_every_alert_is_explained() {
     let unexplained: Vec<_> = families()
         .into_iter()

@@ -331,6 +331,11 @@ const OF_A_NODE: &[KeyTest] = &[
     ("feeds.schemes", WRITERS, "*plain"),
     ("secrets.env_prefix", WRITERS, "settings.dial.secrets.env_prefix"),
     ("secrets.file_root", WRITERS, "settings.dial.secrets.file_root"),
+    (
+        "secrets.scopes",
+        "src/config/own_secrets_test.rs::a_scoped_secret_is_readable_only_by_the_connectors_of_its_rules",
+        "secrets.scopes",
+    ),
     ("secrets.store_key", RAFT, "raft.seal"),
     ("log.filter", "src/telemetry/logging.rs::filter_and_format_decide_what_is_written", "logged(\"warn\""),
     ("log.format", "src/telemetry/logging.rs::filter_and_format_decide_what_is_written", "Format::Text"),
@@ -376,6 +381,37 @@ fn every_key_of_a_connector_has_a_test_of_its_effect() {
 fn every_key_of_a_node_has_a_test_of_its_effect() {
     let known: BTreeSet<String> = config::paths().map(str::to_owned).collect();
     check(&known, OF_A_NODE);
+}
+
+#[test]
+fn the_helm_chart_accepts_exactly_the_keys_of_a_node_that_it_does_not_set_itself() {
+    const SET_BY_THE_CHART: [&str; 14] = [
+        "name",
+        "data_dir",
+        "zone",
+        "listen.",
+        "tls.",
+        "cluster.name",
+        "cluster.members",
+        "access.root_token",
+        "access.metrics",
+        "kafka.bootstrap",
+        "kafka.properties",
+        "secrets.env_prefix",
+        "secrets.file_root",
+        "secrets.store_key",
+    ];
+    let schema: serde_json::Value =
+        serde_json::from_str(include_str!("../../deploy/helm/twinfeed/values.schema.json")).unwrap();
+    let mut accepted = BTreeSet::new();
+    for (table, rules) in schema["properties"]["config"]["properties"].as_object().unwrap() {
+        match rules["propertyNames"]["enum"].as_array() {
+            Some(keys) => accepted.extend(keys.iter().map(|key| format!("{table}.{}", key.as_str().unwrap()))),
+            None => drop(accepted.insert(table.clone())),
+        }
+    }
+    let free = config::paths().filter(|path| !SET_BY_THE_CHART.iter().any(|set| path.starts_with(set)));
+    assert_eq!(accepted, free.map(str::to_owned).collect());
 }
 
 fn check(known: &BTreeSet<String>, shown: &[KeyTest]) {

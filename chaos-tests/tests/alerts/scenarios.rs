@@ -96,6 +96,7 @@ pub(super) const ALL: &[AlertScenario] = &[
     AlertScenario { repair: certificates_renewed, ..scenario("certificates-end-soon", certificates_end, ENDING) },
     AlertScenario { repair: delete_sink, ..scenario("a-tolerant-sinks-database-hangs", database_hangs, STALLED) },
     AlertScenario { repair: delete_sink, ..scenario("a-sink-misses-deleted-records", sink_misses_records, SINK_GAP) },
+    AlertScenario { repair: delete_sink, ..scenario("a-sinks-topic-is-missing", sink_lacks_topic, SINK_NOTE) },
     scenario("a-stranger-writes-in-its-place", fence_twice, FENCED),
     scenario("leaders-hang-again-and-again", hang_often, FLAPPING),
     AlertScenario {
@@ -118,6 +119,7 @@ const GAP: Expected = Expected {
     ..ONE_DOWN
 };
 const SINK_GAP: Expected = Expected { soon: &["GapReported sink"], ..QUIET };
+const SINK_NOTE: Expected = Expected { late: &["TaskHasNote sink"], ..QUIET };
 const ONE_LINE: Expected = Expected {
     soon: &["FeedRedundancyLost prices", "FrequentReconnections prices secondary"],
     late: &["FeedRedundancyLost prices", "FrequentReconnections prices secondary", "StreamAtRisk prices"],
@@ -454,6 +456,12 @@ fn sink_misses_records(fixture: &mut AlertFixture) -> Result<()> {
     fixture.delete_records(PRICES)?;
     fixture.cluster.admin.resume(SINK)?;
     fixture.reaches(SINK, |status| status.state() == ConnectorState::Running)
+}
+
+fn sink_lacks_topic(fixture: &mut AlertFixture) -> Result<()> {
+    start_sink(fixture, "n bigint, hot bigint")?;
+    fixture.cluster.admin.configure(SINK, &[("topics", fixture.topic("misspelt"))])?;
+    fixture.reaches(SINK, |status| !status.note.is_empty())
 }
 
 fn delete_sink(fixture: &mut AlertFixture) -> Result<()> {

@@ -14,4 +14,5 @@ mod released;
 mod survivor;
 mod task_behaviour;
 mod traces;
+mod truncated_log;
 mod verdict;

@@ -18,7 +18,7 @@ impl PageFixture {
         let name = "mirror\u{202e}name";
         let config = [self.feeds[1].connector("mirror"), vec![("websocket.subscription.message", CONTROLS.to_owned())]];
         self.cluster.admin.create(name, &config.concat())?;
-        self.browser.press("All streams")?;
+        self.browser.press("Twinfeed")?;
         self.browser.press(r"mirror\u202ename")?;
         self.browser.read(ESCAPED)?;
         self.browser.read("audit.change")?;

@@ -2,10 +2,12 @@
 //! its owner die, drains a node, moves and pauses the stream, restarts a failed one, and logs in. Along the way, axe-core
 //! checks accessibility.
 //!
-//! With `TWINFEED_WRITE_DOCS=1` it takes the screenshots of docs/status-page.md.
+//! With `TWINFEED_WRITE_DOCS=1` it takes the screenshots of docs/status-page.md. With `TWINFEED_SCREENSHOTS=DIR` it saves
+//! one of each view that it checks.
 
 mod browser;
 mod controls;
+mod tasks;
 
 use std::{
     fs,
@@ -26,7 +28,6 @@ use twinfeed_chaos::{
     maven,
 };
 use twinfeed_proto::admin::TargetState;
-use twinfeed_test_databases::Postgres;
 
 const NAME: &str = "trades-btc";
 const QUITTER: &str = "quitter";
@@ -42,7 +43,7 @@ const OTHERS: [(&str, usize); 7] = [
 ];
 const RATES: [u64; 2] = [250, 15];
 
-const DESK: Screen = Screen { width: 1200, height: 640, is_dark: false };
+const DESK: Screen = Screen { width: 1200, height: 660, is_dark: false };
 const NIGHT: Screen = Screen { is_dark: true, ..DESK };
 const PHONE: Screen = Screen { width: 390, height: 844, is_dark: false };
 
@@ -95,6 +96,14 @@ impl PageFixture {
         for screen in screens {
             self.browser.set_screen(*screen)?;
             self.browser.evaluate(&self.axe)?;
+            let overflow = self.browser.evaluate("document.documentElement.scrollWidth - innerWidth")?;
+            ensure!(overflow.as_i64() <= Some(0), "{what} is {overflow} pixels too wide on {screen:?}");
+            if let Some(directory) = std::env::var_os("TWINFEED_SCREENSHOTS") {
+                fs::write(
+                    Path::new(&directory).join(format!("{what} {}.png", screen.width)),
+                    self.browser.screenshot()?,
+                )?;
+            }
             let found = self.browser.evaluate(
                 "axe.run({ resultTypes: ['violations'], preload: false }).then(({ violations }) => \
                  violations.map(({ id, impact, nodes }) => \
@@ -108,8 +117,10 @@ impl PageFixture {
     /// Takes a screenshot for the documentation, if `TWINFEED_WRITE_DOCS` is set.
     fn picture(&mut self, name: &str) -> Result<()> {
         if std::env::var_os("TWINFEED_WRITE_DOCS").is_some() {
-            // Wait for the latest notification to disappear.
-            self.browser.wait("document.activeElement.blur(), document.querySelector('#news').innerText === ''")?;
+            // A reload removes the latest notification, and starts charts without interruptions.
+            self.browser.evaluate("location.reload()")?;
+            self.browser.wait("performance.now() < 5000")?;
+            self.browser.wait("performance.now() > 25000")?;
             let picture = self.browser.screenshot()?;
             ensure!(picture.len() < PICTURE_BYTES_MAX, "{name}: {} bytes", picture.len());
             fs::write(Path::new(PICTURES).join(name), picture)?;
@@ -150,7 +161,7 @@ impl PageFixture {
     }
 
     fn searches(&mut self) -> Result<()> {
-        self.browser.press("All streams")?;
+        self.browser.press("All connectors")?;
         self.browser.read("healthy")?;
         self.browser.fill("Search by name, topic or node", "EUR")?;
         self.browser.wait("document.querySelectorAll('.streams tbody tr').length === 1")?;
@@ -194,8 +205,7 @@ impl PageFixture {
         self.browser.press("Undrain n3")?;
         self.browser.press("Undrain")?;
         self.browser.read("n3 accepts work again.")?;
-        self.expect_healthy()?;
-        self.picture("overview.png")
+        self.expect_healthy()
     }
 
     fn moves_and_pauses_the_stream(&mut self) -> Result<()> {
@@ -229,39 +239,17 @@ impl PageFixture {
         let config = [feed.connector(QUITTER), vec![("websocket.reconnect.enabled", "false".to_owned())]].concat();
         self.cluster.admin.create(QUITTER, &config)?;
         self.cluster.wait_redundant(QUITTER)?;
-        self.browser.press("All streams")?;
+        self.browser.press("All connectors")?;
         self.browser.press(QUITTER)?;
         ["a", "b"].into_iter().try_for_each(|line| feed.close(line))?;
         self.feeds.push(feed);
+        self.browser.wait("document.querySelector('.title').innerText.includes('failed')")?;
         self.browser.press("Restart")?;
         self.browser.read("The connector has failed: ")?;
         self.browser.press("Restart")?;
         self.browser.read(&format!("{QUITTER} is restarting."))?;
         self.cluster.wait_redundant(QUITTER)?;
         self.browser.read("One node may fail without data loss.")?;
-        self.expect_only_errors("")
-    }
-
-    /// Sees why a sink waits, and then that it writes.
-    fn follows_a_task(&mut self) -> Result<()> {
-        let server = Postgres::start();
-        let database = server.create_database();
-        let config = [
-            ("connector.class", "JdbcSink"),
-            ("connection.url", &database.jdbc_url()),
-            ("connection.user", database.user()),
-            ("connection.password", database.password()),
-            ("topics", "funding"),
-        ];
-        self.cluster.admin.create("funding-db", &config.map(|(key, value)| (key, value.to_owned())))?;
-        self.browser.press("All streams")?;
-        self.browser.press("funding-db")?;
-        self.browser.read("auto.create")?;
-        self.check_accessibility("a waiting task", &[DESK, PHONE])?;
-        database.sql("create table funding (n bigint, pad text)");
-        self.browser.wait("parseInt(document.querySelectorAll('[data-key=task-0] td')[3].textContent) > 0")?;
-        self.browser.wait(&format!("!document.body.innerHTML.includes('{}')", database.password()))?;
-        self.cluster.admin.stop("funding-db")?;
         self.expect_only_errors("")
     }
 
@@ -303,7 +291,7 @@ fn a_user_operates_a_cluster_with_only_the_page() -> Result<()> {
         ("drain a node", PageFixture::drains_a_node),
         ("move and pause the stream", PageFixture::moves_and_pauses_the_stream),
         ("restart a failed stream", PageFixture::restarts_a_failed_stream),
-        ("follow a task", PageFixture::follows_a_task),
+        ("operate a sink", PageFixture::operates_a_sink),
         ("see control characters escaped", PageFixture::sees_control_characters_escaped),
         ("log in", PageFixture::logs_in),
         ("detect a policy violation", PageFixture::detects_a_policy_violation),
@@ -323,6 +311,7 @@ fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
     let many: Vec<_> = (OTHERS.len()..1_000).map(|n| (format!("many-{n}"), feed.connector("many"))).collect();
     watch.cluster.admin.create_all(&many, TargetState::Running)?;
     watch.cluster.wait_all_redundant(1_000, RECOVERY_MAX)?;
+    let _database = watch.create_sinks(100)?;
     let mut took = Vec::new();
     for node in ["n1", "n2", "n3"] {
         watch.browser.open("about:blank")?;
@@ -333,9 +322,11 @@ fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
         took.push(asked.elapsed());
     }
     println!("a thousand streams are shown after {took:.0?}");
+    watch.browser.wait("document.querySelectorAll('.tasks tbody tr').length === 50")?;
+    watch.check_accessibility("a thousand streams and a hundred tasks", &[DESK, PHONE])?;
     watch.browser.fill("Search by name, topic or node", "many-999")?;
     watch.browser.wait("document.querySelectorAll('.streams tbody tr').length === 1")?;
-    watch.check_accessibility("a thousand streams", &[DESK])?;
+    watch.browser.read("No matching connectors.")?;
     ensure!(took.iter().all(|took| *took <= Duration::from_secs(1)), "{took:?}");
     Ok(())
 }

@@ -136,7 +136,9 @@ pub(crate) async fn diff(invocation: &mut Invocation, files: &Files) -> Result<u
     let mut differing = Series::new(invocation.output);
     for plan in plans.iter().filter(|plan| !plan.is_done()) {
         let words = if plan.effect == Effect::Created { "is not there" } else { "differs" };
-        differing.push(plan.item(words), &format!("{}{}", plan.line(words), plan.details()))?;
+        // Programs read `words` in the structured output, so only the line for people is reworded.
+        let line = plan.line(if plan.effect == Effect::Created { "does not exist in the cluster yet" } else { words });
+        differing.push(plan.item(words), &format!("{line}{}", plan.details()))?;
     }
     differing.end()?;
     Ok(if plans.iter().all(Plan::is_done) { EXIT_OK } else { EXIT_FAILURE })

@@ -95,6 +95,9 @@ impl Plan {
         let UpdateConnectorResponse { mut warnings, changes, connector, .. } = answer;
         let present = connector.filter(|_| effect != Effect::Created).map(|connector| connector.target_state());
         warnings.extend(definition.initial_state.zip(present).and_then(state_warning));
+        if effect == Effect::Created {
+            warnings.extend(definition.converter_warning(|key| changes.iter().any(|change| change.key == key)));
+        }
         Self { name: name.to_owned(), config: definition.config.clone(), initial_state, effect, changes, warnings }
     }
 

@@ -6,7 +6,7 @@ use twinfeed_proto::admin::{
     Connector, ConnectorState, GetStatusRequest, GetStatusResponse, cluster_service_client::ClusterServiceClient,
 };
 
-use super::connector::{COLUMNS, item};
+use super::connector::{COLUMNS, columns, item};
 use crate::{
     error::{EXIT_OK, Error},
     invocation::Invocation,
@@ -28,7 +28,8 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<u8, Error> {
     let items: Vec<Item> = status.connectors.iter().map(|connector| item(connector, now)).collect();
     match output.format {
         Format::Table | Format::Wide => {
-            output.text(&format!("{}{}{}", head(&status), output.table(COLUMNS, &items), tail(&status)))?
+            let table = output.table(&columns(&status.connectors), &items);
+            output.text(&format!("{}{table}{}{}", head(&status), tail(&status), notes(&status)))?
         }
         Format::Json | Format::Yaml => output.document(&json::cluster(&status))?,
         Format::Jsonl => output.text(&format!("{}\n", json::cluster(&status)))?,
@@ -76,6 +77,20 @@ fn tail(status: &GetStatusResponse) -> String {
     // The node's advice on a missing leader assumes a cluster that has lost its quorum.
     let applies = |problem: &&String| !(has_not_joined(status) && problem.starts_with("no leader"));
     status.problems.iter().filter(applies).map(|problem| format!("! {}\n", printable(problem))).collect()
+}
+
+/// Lists what holds running tasks back. A note is not a fault, so it does not affect the exit code.
+fn notes(status: &GetStatusResponse) -> String {
+    let mut lines = String::new();
+    for connector in &status.connectors {
+        let tasks = connector.status.as_ref().map_or(&[][..], |status| &status.tasks);
+        for task in tasks.iter().filter(|task| !task.note.is_empty()) {
+            let number = if tasks.len() > 1 { format!(", task {}", task.index) } else { String::new() };
+            lines += &printable(&format!("note: connector/{}{number}: {}", connector.name, task.note));
+            lines.push('\n');
+        }
+    }
+    lines
 }
 
 /// Returns true if the node has never seen an election: it is still forming or joining its cluster.

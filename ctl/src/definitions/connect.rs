@@ -55,12 +55,14 @@ fn expanded(name: &str, node: Node) -> Result<Definition, Problem> {
     let no_info = || Problem::at(line, format!("{name:?} has a status but no configuration"), EXPAND);
     let definition = connector(parts.take_map("info")?.ok_or_else(no_info)?, line)?;
     let reported = parts.text_at(&["status", "connector", "state"]).and_then(known_state);
-    Ok(Definition { initial_state: definition.initial_state.or(reported), ..definition })
+    Ok(Definition { initial_state: definition.initial_state.or(reported), is_from_connect: true, ..definition })
 }
 
 /// Reads a name with a `config`, or a bare configuration.
 fn connector(mut map: Map, line: usize) -> Result<Definition, Problem> {
     let mut state = map.take_text("initial_state")?;
+    // Only a worker's response lists the tasks beside the configuration.
+    let is_from_connect = map.get("config").is_some() && map.get("tasks").is_some();
     let (name, config) = if map.get("config").is_some() {
         let name = map.take_text("name")?;
         state = state.or(map.take_text("targetState")?);
@@ -73,7 +75,12 @@ fn connector(mut map: Map, line: usize) -> Result<Definition, Problem> {
         (None, config)
     };
     let name = name.as_ref().or(config.get("name")).map(|name| name.trim().to_owned());
-    Ok(Definition { name, config, initial_state: state.map(|word| parse_state(&word, line)).transpose()? })
+    Ok(Definition {
+        name,
+        config,
+        initial_state: state.map(|word| parse_state(&word, line)).transpose()?,
+        is_from_connect,
+    })
 }
 
 /// Recognises the files of a Kafka Connect installation that are mistaken for a connector's.

@@ -45,7 +45,10 @@ connector/sol would be created (dry run)
 
     let differs = cluster.wsctl(&["diff", "-f", &file]);
     assert_eq!(differs.code, 1, "{differs:?}");
-    assert!(differs.stdout.contains("connector/sol is not there\n") && !differs.stdout.contains("btc"), "{differs:?}");
+    assert!(
+        differs.stdout.contains("connector/sol does not exist in the cluster yet\n") && !differs.stdout.contains("btc"),
+        "{differs:?}"
+    );
     calls(&cluster);
 
     let applied = cluster.wsctl(&["apply", "-f", &file]);

@@ -50,7 +50,8 @@ fn apply(cluster: &Cluster, name: &str, content: impl AsRef<[u8]>) -> (Ended, Op
     (ended, cluster.facts().created.take())
 }
 
-/// Asserts that the file creates the usual connector. Returns its state and the warnings.
+/// Asserts that the file creates the usual connector. Returns its state and the warnings, except the one that a Kubernetes
+/// resource must get because it names no converter.
 #[track_caller]
 fn created(cluster: &Cluster, name: &str, content: impl AsRef<[u8]>) -> (TargetState, String) {
     let shown = format!("{name}: {:?}", String::from_utf8_lossy(content.as_ref()));
@@ -60,7 +61,8 @@ fn created(cluster: &Cluster, name: &str, content: impl AsRef<[u8]>) -> (TargetS
     request.config.remove("name");
     let expected = [("connector.class", "WebSocketSource"), ("tasks.max", "1"), ("note", "Zürich")];
     assert_eq!(request.config, HashMap::from(expected.map(|(key, value)| (key.into(), value.into()))), "{shown}");
-    (request.initial_state(), ended.stderr)
+    let others = ended.stderr.split_inclusive('\n').filter(|line| !line.contains("does not set value.converter"));
+    (request.initial_state(), others.collect())
 }
 
 #[track_caller]
@@ -127,6 +129,7 @@ fn a_kubernetes_resource_is_found_in_json_in_lists_and_beside_other_resources() 
     ] {
         assert_eq!(created(&cluster, "no-extension", text), (TargetState::Running, String::new()));
     }
+    assert!(apply(&cluster, "a.yaml", STRIMZI).0.stderr.contains("connector/trades: it does not set value.converter"));
     let topic = "apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\nmetadata: {name: t}\nspec:\n  config: {a: b}\n";
     let worker = topic.replace("KafkaTopic", "KafkaConnect");
     let (_, warnings) = created(&cluster, "a.yaml", [SECRET, topic, &worker, STRIMZI, SECRET].join("---\n"));

@@ -4,6 +4,7 @@ use std::{
     ffi::OsStr,
     io::ErrorKind,
     net::SocketAddr,
+    os::unix::fs::MetadataExt as _,
     path::{Component, Path, PathBuf},
     sync::Arc,
 };
@@ -82,7 +83,11 @@ impl AllowedPaths {
     fn resolve_unless_denied(&self, path: &Path) -> Result<PathBuf, TaskError> {
         let shown = path.display();
         let real = real_path(path).map_err(|error| TaskError::Blocked(format!("cannot examine {shown}: {error}")))?;
-        if self.denied.iter().any(|root| real_path(root).is_ok_and(|root| real.starts_with(root))) {
+        // The inode also identifies a hard link to a denied file.
+        let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+        let own = inode(&real);
+        let covers = |root: PathBuf| real.starts_with(&root) || (own.is_some() && own == inode(&root));
+        if self.denied.iter().any(|root| real_path(root).is_ok_and(covers)) {
             return Err(TaskError::Blocked(format!(
                 "{shown} belongs to the node's own data or secrets; use another file"
             )));

@@ -94,7 +94,7 @@ impl Admin {
     ) -> Result<Saved, Error> {
         changes::refuse_hidden(name, &config, &Config::new())?;
         let config = with_defaults(&config, &self.defaults);
-        let (spec, warnings) = self.validate(name, &config)?;
+        let (spec, warnings) = self.validate(name, &config).await?;
         let subject = Subject::connector(name);
         if spec.uses_registry() {
             let state = self.confirmed_snapshot().await?.state;
@@ -145,7 +145,7 @@ impl Admin {
         let merged = config_update::merge(&stored.config, config, mask);
         changes::refuse_hidden(name, &merged.config, &stored.config)?;
         let config = with_defaults(&merged.config, &self.defaults);
-        let (next, warnings) = self.validate(name, &config)?;
+        let (next, warnings) = self.validate(name, &config).await?;
         // A configuration merged with one revision must not overwrite a later one.
         let expected_revision = if expected == 0 && merged.rests_on_stored { stored.revision } else { expected };
         let (command, effect, warning) = plan_update(&snapshot, stored, (&config, &next), expected_revision)?;

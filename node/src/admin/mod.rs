@@ -21,6 +21,7 @@ mod nodes;
 mod offsets;
 mod probes;
 mod reads;
+mod records;
 mod restart;
 mod tasks;
 mod tokens;

@@ -31,13 +31,13 @@ impl Admin {
                 &format!("must be from {} to {}", SECONDS.start(), SECONDS.end()),
             ));
         }
-        let (Validated::Stream(spec), _) = self.validate(name, config)? else {
+        let (Validated::Stream(spec), _) = self.validate(name, config).await? else {
             return Err(Error::precondition(
                 "NO_FEED",
                 format!("{name} reads no WebSocket feed, so there is nothing to probe"),
             ));
         };
-        // It changes nothing, but may send the node's secrets to these URLs.
+        // It changes nothing, but may send secrets to these URLs.
         let urls = [Some(&spec.feed.primary_url), spec.feed.secondary_url.as_ref()]
             .into_iter()
             .flatten()
@@ -53,7 +53,8 @@ impl Admin {
             });
         };
         let (config, duration) = (with_defaults(config, &self.defaults), Duration::from_secs(seconds.into()));
-        let report = self.stop.run_until_cancelled(probe(name, &config, &self.dial, duration)).await.flatten();
+        let dial = self.dial.for_connector(name);
+        let report = self.stop.run_until_cancelled(probe(name, &config, &dial, duration)).await.flatten();
         report.ok_or_else(|| Error::Unavailable {
             reason: "PROBE_ENDED",
             text: "the probe ended without a result".to_owned(),

@@ -1,5 +1,9 @@
 //! Decides whether a connector's name and configuration can be stored and run.
 
+use std::time::Duration;
+
+use tokio::time::timeout;
+
 use super::{Admin, Error, Limits, tasks};
 use crate::{
     control::{CONFIG_BYTES_MAX, NAME_BYTES_MAX, config_bytes},
@@ -8,6 +12,7 @@ use crate::{
         classes::class_of,
         connector::{Config, Redundancy},
         defaults::with_defaults,
+        secret::Secret,
         spec::{ConnectorSpec, FieldError, TaskSpec, Warning},
         spec_keys::{MESSAGE_BYTES_MAX, TOPIC_GROUPS, TRANSFORMS},
     },
@@ -18,6 +23,8 @@ const KEYS_MAX: usize = 10_000;
 /// The keys that list aliases, and the maximum length of each list. Every alias is compared with every key.
 const ALIAS_LISTS: [&str; 3] = [TRANSFORMS, "predicates", TOPIC_GROUPS];
 const ALIASES_MAX: usize = 250;
+/// A volume with secrets may hang, which must not keep a connector from being changed.
+const SECRETS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A valid configuration.
 pub(crate) enum Validated {
@@ -36,8 +43,24 @@ impl Validated {
 
 impl Admin {
     /// Checks a configuration as it would be stored through this node.
-    pub(crate) fn validate(&self, name: &str, config: &Config) -> Result<(Validated, Vec<Warning>), Error> {
-        validate(name, &with_defaults(config, &self.defaults), self.limits)
+    pub(crate) async fn validate(&self, name: &str, config: &Config) -> Result<(Validated, Vec<Warning>), Error> {
+        let config = with_defaults(config, &self.defaults);
+        let validated = validate(name, &config, self.limits)?;
+        let errors = timeout(SECRETS_TIMEOUT, self.forbidden_secrets(name, &config)).await.unwrap_or_default();
+        if errors.is_empty() { Ok(validated) } else { Err(Error::invalid_config(name, errors)) }
+    }
+
+    /// Reports the references that this connector may not read. This is only an early notice: the node that runs the
+    /// connector checks each reference again whenever it reads it.
+    async fn forbidden_secrets(&self, name: &str, config: &Config) -> Vec<FieldError> {
+        let (dial, mut errors) = (self.dial.for_connector(name), Vec::new());
+        for (key, value) in config {
+            if let Some(why) = dial.secret_reader().forbidden(&Secret::new(value)).await {
+                let message = format!("Invalid value for configuration {key}: {why}");
+                errors.push(FieldError { key: key.clone(), message, hint: String::new() });
+            }
+        }
+        errors
     }
 }
 

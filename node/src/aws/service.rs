@@ -12,7 +12,7 @@ use crate::{
         network::{LINK_LOCAL, LOOPBACK, METADATA, NO_HOST, PRIVATE, TUNNELS},
         secret::Secret,
     },
-    net::{Client, HttpError, Policy, Redactor, Request, SecretSources, TlsConfigs},
+    net::{Client, HttpError, Policy, Redactor, Request, SecretAccess, SecretReader, SecretSources, TlsConfigs},
 };
 
 /// An `http` or `https` URL. It is shown without its path, which may identify a container's credentials.
@@ -75,8 +75,9 @@ impl Service<'_> {
         let endpoint = Endpoint { path_and_query: target, ..endpoint.clone() };
         let headers = call.header.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         let request = Request { method: call.method, headers, body: call.body.into(), ..Request::get(&endpoint) };
-        let (policy, secrets, tls) = (policy(), SecretSources::default(), TlsConfigs::default());
-        let client = Client { ca_file: self.ca_file, ..Client::new(&policy, &secrets, &tls) };
+        let (policy, sources, tls) = (policy(), SecretSources::default(), TlsConfigs::default());
+        let secrets = SecretReader { sources: &sources, access: &SecretAccess::default() };
+        let client = Client { ca_file: self.ca_file, ..Client::new(&policy, secrets, &tls) };
         let (status, body) = match client.send(&request, &mut Redactor::default()).await {
             Ok(response) => (response.status, String::from_utf8_lossy(&response.body).into_owned()),
             Err(HttpError::InvalidRequest) => {

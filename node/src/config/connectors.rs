@@ -1,4 +1,4 @@
-//! The node's keys for connectors: their defaults, and the files that they may use.
+//! The node's keys for connectors: their defaults, and the files and secrets that they may use.
 
 use std::path::PathBuf;
 
@@ -11,15 +11,17 @@ use crate::{
         classes::CONSUMER_OVERRIDE_PREFIX, connector::Config, defaults::is_converter_key,
         spec_keys::PRODUCER_OVERRIDE_PREFIX,
     },
+    net::SecretScope,
 };
 
 const DEFAULTS: &str = "connector_defaults";
 
-/// `connector_defaults` and `files.allow`.
+/// `connector_defaults`, `files.allow` and `secrets.scopes`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ConnectorSettings {
     pub(crate) defaults: Config,
     pub(crate) files: AllowedPaths,
+    pub(super) scopes: Vec<SecretScope>,
 }
 
 pub(super) fn read(checker: &mut Checker<'_>, config: &NodeConfig) -> ConnectorSettings {
@@ -31,7 +33,8 @@ pub(super) fn read(checker: &mut Checker<'_>, config: &NodeConfig) -> ConnectorS
     let (own, authority) = (config.tls.files.own.clone(), config.tls.files.authority.clone());
     let mut denied: Vec<PathBuf> = vec![config.data_dir.clone(), config.secrets.file_root.clone()];
     denied.extend(own.into_iter().flat_map(|(certificate, key)| [certificate, key]).chain(authority));
-    ConnectorSettings { defaults, files: AllowedPaths { allowed: checker.list("files.allow", path), denied } }
+    let files = AllowedPaths { allowed: checker.list("files.allow", path), denied };
+    ConnectorSettings { defaults, files, scopes: checker.list("secrets.scopes", |rule| Ok(vec![rule.parse()?])) }
 }
 
 /// Converters are checked with the connectors that use them: a default that every connector replaces does no harm.

@@ -77,7 +77,7 @@ const fn milliseconds(min: u64, max: u64) -> Shape {
 pub(super) const TLS_MODES: [&str; 3] = ["off", "optional", "required"];
 
 /// All keys, in the order of the documentation.
-pub(super) const KEYS: [Key; 56] = [
+pub(super) const KEYS: [Key; 57] = [
     Key {
         path: "name",
         shape: Shape::Name,
@@ -347,6 +347,12 @@ pub(super) const KEYS: [Key; 56] = [
         shape: Shape::Text,
         default: "/etc/twinfeed/secrets",
         doc: "Directory that must contain the files in `${file:…}` and `${directory:…}` references, after symbolic links are resolved.",
+    },
+    Key {
+        path: "secrets.scopes",
+        shape: Shape::Rules,
+        default: "[]",
+        doc: "Secrets that only certain connectors may read, as `secret=connectors`: `[\"/etc/twinfeed/secrets/team-a=team-a-*\", \"TWINFEED_SECRET_B_*=team-b-*,audit\"]`. A secret is a file, a directory, or a pattern of variable names. If several rules cover a secret, one that matches the connector is enough. A secret that no rule covers is open to all connectors.",
     },
     Key {
         path: "secrets.store_key",

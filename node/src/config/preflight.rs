@@ -9,12 +9,13 @@ use super::{
     ConfigError, ConnectorSettings, IssuerConfig, LoadedConfig, NodeConfig, TlsMode,
     aws_login::{self, AwsLogin},
     findings::Findings,
-    kafka_properties, secrets,
+    kafka_properties, own_secrets, secrets,
     source::Problem,
 };
 use crate::{
     access::IssuerKeys,
     aws::{self, Authorization, Source},
+    net::SecretAccess,
     telemetry::cause,
 };
 
@@ -34,6 +35,7 @@ pub struct PreparedConfig {
     /// Further settings that are valid but probably unintended.
     pub warnings: Vec<String>,
     pub(crate) connectors: ConnectorSettings,
+    pub(crate) secret_access: SecretAccess,
 }
 
 impl LoadedConfig {
@@ -46,16 +48,14 @@ impl LoadedConfig {
         let mut findings = Findings::new(&self.values);
         let (config, credentials) = self.examine(&mut findings).await;
         let Findings { invalid, missing, warnings, .. } = findings;
-        match [invalid, missing].concat() {
-            problems if problems.is_empty() => Ok(PreparedConfig {
-                config,
-                credentials,
-                aws: self.aws().cloned(),
-                warnings,
-                connectors: self.connectors.clone(),
-            }),
-            problems => Err(self.invalid(problems)),
+        let problems = [invalid, missing].concat();
+        if !problems.is_empty() {
+            return Err(self.invalid(problems));
         }
+        let (own, mut connectors) = (own_secrets::list(self, &config), self.connectors.clone());
+        connectors.files.denied.extend(own.files.iter().chain(own.properties.iter().map(|(file, _)| file)).cloned());
+        let secret_access = SecretAccess::new(own, config.data_dir.clone(), connectors.scopes.clone()).await;
+        Ok(PreparedConfig { config, credentials, aws: self.aws().cloned(), warnings, connectors, secret_access })
     }
 
     /// Runs the checks of `prepare`, and also reads the files that a node needs only later. A node starts without

@@ -122,7 +122,7 @@ fn describe(shape: Shape) -> String {
         Shape::Address => "host:port".to_owned(),
         Shape::Addresses => "host:port, …".to_owned(),
         Shape::Members => "list of name=host:port".to_owned(),
-        Shape::Rules => "list of name=role:connectors".to_owned(),
+        Shape::Rules => "list of rules".to_owned(),
         Shape::Secret => "secret".to_owned(),
         Shape::List => "list".to_owned(),
         Shape::Properties => "table".to_owned(),

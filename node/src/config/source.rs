@@ -162,8 +162,7 @@ fn raw(key: &Key, value: &DeValue<'_>) -> Result<RawValue, String> {
             Ok(RawValue::Table(properties))
         }
         (Shape::Members, _) => Err("expects a list such as [\"n1=host:7400\"]".to_owned()),
-        (Shape::Rules, _) => Err("expects a list such as [\"alice=admin\"]".to_owned()),
-        (Shape::List, _) => Err("expects a list of strings".to_owned()),
+        (Shape::List | Shape::Rules, _) => Err("expects a list of strings".to_owned()),
         (Shape::Properties, _) => Err("expects a table".to_owned()),
         (_, value) => scalar(value).map(RawValue::Text).ok_or_else(|| "expects one value".to_owned()),
     }

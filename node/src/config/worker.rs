@@ -102,9 +102,9 @@ impl WorkerFile {
         place: &Path,
         usable_address: impl Fn(&str) -> String,
     ) -> Result<LoadedConfig, ConfigError> {
-        let place = format!("`{}`", place.display());
+        let (file, place) = (Some(place.to_owned()), format!("`{}`", place.display()));
         match self.translate(&environment(), usable_address) {
-            Ok(loaded) => Ok(LoadedConfig { place, ..loaded }),
+            Ok(loaded) => Ok(LoadedConfig { place, file, ..loaded }),
             Err(problems) => Err(ConfigError::Invalid { place, problems }),
         }
     }

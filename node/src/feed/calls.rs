@@ -72,6 +72,8 @@ fn build(call: &HttpCall, values: &mut Values) -> Result<BuiltCall, Error> {
         Error::Unusable(format!("{} is not a valid URL once its references are resolved", call.public_url))
     })?;
     let (body, mut headers) = (moment.text(&call.body, Place::Body)?, Vec::new());
+    // Before the headers, whose values a body with many fields would otherwise displace.
+    moment.sent.note_body(&body);
     for (name, value) in &call.headers {
         let value = moment.text(value, Place::Header)?;
         moment.sent.note_header(name, &value);
@@ -84,7 +86,6 @@ fn build(call: &HttpCall, values: &mut Values) -> Result<BuiltCall, Error> {
         let is_given = headers.iter().any(|(given, _)| given.eq_ignore_ascii_case(name));
         headers.extend(value.filter(|_| !is_given).map(|value| (name.to_owned(), value.to_owned())));
     }
-    moment.sent.note_body(&body);
     Ok(BuiltCall { endpoint, headers, body: body.into() })
 }
 

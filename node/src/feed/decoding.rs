@@ -14,7 +14,7 @@ use crate::{
         rule_keys::PAYLOAD_DICTIONARY,
         spec::{Compression, FeedSpec},
     },
-    net::{Error, SecretSources},
+    net::{Error, SecretReader},
 };
 
 const DICTIONARY_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -32,7 +32,7 @@ pub(super) struct Decoder {
 
 impl Decoder {
     /// The dictionary must be below the secrets' directory, because a server can make its content appear in messages.
-    pub(super) async fn new(spec: &FeedSpec, secrets: &SecretSources) -> Result<Self, Error> {
+    pub(super) async fn new(spec: &FeedSpec, secrets: SecretReader<'_>) -> Result<Self, Error> {
         let (payload, message_bytes_max) = (spec.payload_compression, spec.message_bytes_max);
         let mut decoder = Self { inflater: None, payload, zstd: None, message_bytes_max };
         let Some(zstd) = &spec.rules.messages.zstd else { return Ok(decoder) };

@@ -36,8 +36,8 @@ use crate::{
         spec::{FeedSpec, OAuth2Spec},
     },
     net::{
-        Bytestream, Client, DialStage, Error, Policy, Redactor, SecretSources, TlsConfigs, response::exchange,
-        with_timeout,
+        Bytestream, Client, DialStage, Error, Policy, Redactor, SecretAccess, SecretReader, SecretSources, TlsConfigs,
+        response::exchange, with_timeout,
     },
 };
 
@@ -58,6 +58,20 @@ pub struct DialOptions {
 }
 
 impl DialOptions {
+    pub(crate) fn with_secret_access(mut self, access: SecretAccess) -> Self {
+        self.tokens.secret_access = access;
+        self
+    }
+
+    /// Returns a copy that may also read the secrets which are limited to this connector.
+    pub(crate) fn for_connector(&self, name: &str) -> Self {
+        self.clone().with_secret_access(self.tokens.secret_access.for_connector(name))
+    }
+
+    pub(crate) fn secret_reader(&self) -> SecretReader<'_> {
+        SecretReader { sources: &self.secrets, access: &self.tokens.secret_access }
+    }
+
     /// Returns a copy in which `${oauth2:token}` resolves to `token`.
     fn with_token(&self, token: Option<&str>) -> Self {
         Self { secrets: SecretSources { token: token.map(Secret::new), ..self.secrets.clone() }, ..self.clone() }
@@ -67,7 +81,7 @@ impl DialOptions {
     pub(crate) async fn bearer(&self, oauth2: &OAuth2Spec, client: Client<'_>) -> Result<Bearer, Error> {
         let mut sent = Redactor::default();
         let server = client.endpoint(&oauth2.token_url, &mut sent).await?;
-        let grant = TokenRequest::new(oauth2, &server, &self.secrets, &mut sent).await?;
+        let grant = TokenRequest::new(oauth2, &server, self.secret_reader(), &mut sent).await?;
         let bearer = self.tokens.bearer(&grant, grant.send(client, &server, sent)).await;
         bearer.map_err(|why| {
             Error::ended(EndKind::Handshake, format!("no token from {}: {why}", oauth2.token_url.public))
@@ -76,7 +90,7 @@ impl DialOptions {
 
     /// Returns the client for the node's own requests.
     pub(crate) fn client(&self) -> Client<'_> {
-        Client::new(&self.policy, &self.secrets, &self.tls)
+        Client::new(&self.policy, self.secret_reader(), &self.tls)
     }
 
     /// Returns the client for a connector's connections and requests.
@@ -145,9 +159,9 @@ pub(super) async fn dial(
 /// Returns the host whose rate limit applies: the feed's, or that of the first call if a call supplies the URL.
 async fn limited_host(target: DialTarget<'_>, options: &DialOptions) -> Result<String, Error> {
     // The host does not depend on the token, so a dummy is enough.
-    let secrets = options.with_token(Some("x")).secrets;
-    let mut values = Values::new(&target.spec.rules.variables, &secrets).await?;
-    let url = values.template(&target.url.text, &secrets).await?.literal();
+    let options = options.with_token(Some("x"));
+    let mut values = Values::new(&target.spec.rules.variables, options.secret_reader()).await?;
+    let url = values.template(&target.url.text, options.secret_reader()).await?.literal();
     let of_call = || values.calls().find_map(|(_, call, _)| Endpoint::parse_http(call.url.literal().expose()));
     let endpoint = Endpoint::parse(url.expose()).ok().or_else(of_call).ok_or_else(|| Error::invalid_url(target.url))?;
     Ok(format!("{}:{}", endpoint.host.to_ascii_lowercase(), endpoint.port))
@@ -178,10 +192,10 @@ async fn open_authenticated(target: DialTarget<'_>, options: &DialOptions, host:
 /// Makes the calls and connects. References are resolved again, because a secret may have been rotated during the wait.
 async fn open(target: DialTarget<'_>, options: &DialOptions, host: &str) -> Result<Dialed, Error> {
     let (began, spec) = (Instant::now(), target.spec);
-    let mut values = Values::new(&spec.rules.variables, &options.secrets).await?;
+    let mut values = Values::new(&spec.rules.variables, options.secret_reader()).await?;
     values.cursor = target.cursor.map(str::to_owned);
-    let outgoing = OutgoingMessages::resolve(spec, &mut values, &options.secrets).await?;
-    let decoder = Decoder::new(spec, &options.secrets).await?;
+    let outgoing = OutgoingMessages::resolve(spec, &mut values, options.secret_reader()).await?;
+    let decoder = Decoder::new(spec, options.secret_reader()).await?;
     if let Err(failure) = call_before_connecting(&mut values, options.client_for(spec)).await {
         failure.retry_after.into_iter().for_each(|wait| options.hosts.hold(host, wait));
         return Err(failure.error);
@@ -193,7 +207,7 @@ async fn open(target: DialTarget<'_>, options: &DialOptions, host: &str) -> Resu
 async fn upgrade(target: DialTarget<'_>, options: &DialOptions, values: &mut Values) -> Result<Socket, Error> {
     let DialTarget { url, spec, cursor, announced } = target;
     let mut moment = values.at(wall_ns());
-    let home = moment.resolve(&url.text, Place::Url, &options.secrets).await?;
+    let home = moment.resolve(&url.text, Place::Url, options.secret_reader()).await?;
     let mut home = Endpoint::parse(&home).map_err(|_| Error::invalid_url(url))?;
     if let Some((name, value)) = spec.rules.cursor.as_ref().and_then(|it| it.parameter.as_ref()).zip(cursor) {
         set_parameter(&mut home, name, value);
@@ -206,7 +220,8 @@ async fn upgrade(target: DialTarget<'_>, options: &DialOptions, values: &mut Val
         let is_home = is_same_server(&home, &at);
         at.user_info = home.user_info.clone().filter(|_| is_home);
         moment.sent.note_query(&at.path_and_query);
-        let request = UpgradeRequest::new(&at, &headers(spec, &at, is_home, &options.secrets, &mut moment).await?);
+        let request =
+            UpgradeRequest::new(&at, &headers(spec, &at, is_home, options.secret_reader(), &mut moment).await?);
         let client_pem = spec.way.client_pem.as_ref().filter(|_| is_home);
         let mut stream = options.client_for(spec).open(&at, client_pem, moment.sent).await?;
         let answered =

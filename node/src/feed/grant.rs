@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::token::Token;
 use crate::{
     model::{feed_url::Endpoint, spec::OAuth2Spec},
-    net::{Client, DialStage, Error, HttpError, Redactor, Request, Response, SecretSources},
+    net::{Client, DialStage, Error, HttpError, Redactor, Request, Response, SecretReader},
 };
 
 /// Minimum time for which a failure is cached, so that a thousand connections do not each repeat the request.
@@ -68,7 +68,7 @@ impl TokenRequest {
     pub(super) async fn new(
         oauth2: &OAuth2Spec,
         server: &Endpoint,
-        secrets: &SecretSources,
+        secrets: SecretReader<'_>,
         sent: &mut Redactor,
     ) -> Result<Self, Error> {
         let id = secrets.resolve(&oauth2.client_id, sent).await?;

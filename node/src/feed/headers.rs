@@ -11,7 +11,7 @@ use crate::{
         sensitive::looks_like_token,
         spec::{FeedSpec, LoginSpec},
     },
-    net::{Error, SecretSources, basic_authorization},
+    net::{Error, SecretReader, basic_authorization},
 };
 
 const AUTHORIZATION: &str = "Authorization";
@@ -28,7 +28,7 @@ pub(super) async fn headers(
     spec: &FeedSpec,
     endpoint: &Endpoint,
     is_home: bool,
-    secrets: &SecretSources,
+    secrets: SecretReader<'_>,
     moment: &mut Moment<'_>,
 ) -> Result<Headers, Error> {
     let mut headers = Headers::with_capacity(spec.headers.len() + 2);
@@ -72,7 +72,7 @@ fn may_hold_token(subprotocols: &Secret) -> bool {
 
 async fn login(
     login: &LoginSpec,
-    secrets: &SecretSources,
+    secrets: SecretReader<'_>,
     moment: &mut Moment<'_>,
 ) -> Result<Option<HeaderValue>, Error> {
     if let Some(token) = &login.token {

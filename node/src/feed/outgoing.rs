@@ -5,7 +5,7 @@ use tokio_tungstenite::tungstenite::Message;
 use super::{escaping::Place, protocol::DueMessage, values::Values};
 use crate::{
     model::{encoding::Encoding, rule_keys::OUTGOING_ENCODING, spec::FeedSpec, template::Template},
-    net::{Error, SecretSources},
+    net::{Error, SecretReader},
 };
 
 /// The templates, with their secrets resolved. No `Debug`.
@@ -17,7 +17,11 @@ pub(super) struct OutgoingMessages {
 }
 
 impl OutgoingMessages {
-    pub(super) async fn resolve(spec: &FeedSpec, values: &mut Values, secrets: &SecretSources) -> Result<Self, Error> {
+    pub(super) async fn resolve(
+        spec: &FeedSpec,
+        values: &mut Values,
+        secrets: SecretReader<'_>,
+    ) -> Result<Self, Error> {
         let mut subscription = Vec::new();
         for message in &spec.subscription_messages {
             subscription.push(values.template(message, secrets).await?);

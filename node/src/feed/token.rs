@@ -13,15 +13,20 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::grant::{TokenError, TokenFailure, TokenRequest};
+use crate::net::SecretAccess;
 
 /// Maximum number of credentials whose tokens are cached. A node normally has a few.
 const CACHED_MAX: usize = 1024;
 /// Upper bound on a token's lifetime, so that adding it to an `Instant` cannot overflow.
 const LIFETIME_MAX: Duration = Duration::from_secs(366 * 86_400);
 
-/// The token cache. Clones share it.
+/// The credentials that a connector can use: the node's token cache, which clones share, and its access to secrets.
 #[derive(Clone, Default)]
-pub struct Tokens(Arc<Mutex<HashMap<TokenRequest, Arc<TokenSlot>>>>);
+pub struct Tokens {
+    slots: Arc<Mutex<HashMap<TokenRequest, Arc<TokenSlot>>>>,
+    /// Kept here because `DialOptions` and `SecretSources` are released structs, which cannot gain a field.
+    pub(super) secret_access: SecretAccess,
+}
 
 impl fmt::Debug for Tokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -113,7 +118,7 @@ impl Tokens {
     }
 
     fn slot(&self, grant: &TokenRequest) -> Arc<TokenSlot> {
-        let mut slots = self.0.lock().expect("no panic while the token cache is locked");
+        let mut slots = self.slots.lock().expect("no panic while the token cache is locked");
         if slots.len() >= CACHED_MAX && !slots.contains_key(grant) {
             slots.clear();
         }

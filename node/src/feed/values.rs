@@ -18,7 +18,7 @@ use crate::{
         spec::{HttpCall, NamedVariable, SigningKey, Variable},
         template::{Piece, Reference, Template, TimeFormat},
     },
-    net::{Error, Redactor, SecretSources},
+    net::{Error, Redactor, SecretReader},
 };
 
 /// No `Debug`: nearly all of it is secret.
@@ -34,7 +34,7 @@ pub(super) struct Values {
 }
 
 impl Values {
-    pub(super) async fn new(variables: &[NamedVariable], secrets: &SecretSources) -> Result<Self, Error> {
+    pub(super) async fn new(variables: &[NamedVariable], secrets: SecretReader<'_>) -> Result<Self, Error> {
         let mut values = Self::default();
         for mut named in variables.iter().cloned() {
             for template in named.variable.templates_mut() {
@@ -46,7 +46,7 @@ impl Values {
     }
 
     /// Parses a configured text and resolves its secrets.
-    pub(super) async fn template(&mut self, text: &Secret, secrets: &SecretSources) -> Result<Template, Error> {
+    pub(super) async fn template(&mut self, text: &Secret, secrets: SecretReader<'_>) -> Result<Template, Error> {
         let mut template = Template::parse(text.expose()).map_err(Error::Unusable)?;
         self.resolve_secrets(&mut template, secrets).await?;
         Ok(template)
@@ -55,7 +55,7 @@ impl Values {
     pub(super) async fn resolve_secrets(
         &mut self,
         template: &mut Template,
-        secrets: &SecretSources,
+        secrets: SecretReader<'_>,
     ) -> Result<(), Error> {
         resolve_secrets(template, secrets, &mut self.sent).await
     }
@@ -117,7 +117,7 @@ impl Moment<'_> {
         &mut self,
         text: &Secret,
         place: Place,
-        secrets: &SecretSources,
+        secrets: SecretReader<'_>,
     ) -> Result<String, Error> {
         let mut template = Template::parse(text.expose()).map_err(Error::Unusable)?;
         resolve_secrets(&mut template, secrets, self.sent).await?;
@@ -197,7 +197,7 @@ impl Moment<'_> {
     }
 }
 
-async fn resolve_secrets(template: &mut Template, secrets: &SecretSources, sent: &mut Redactor) -> Result<(), Error> {
+async fn resolve_secrets(template: &mut Template, secrets: SecretReader<'_>, sent: &mut Redactor) -> Result<(), Error> {
     for piece in &mut template.0 {
         if let Piece::Text(text) = piece {
             *text = Secret::new(secrets.resolve(text, sent).await?);

@@ -15,7 +15,9 @@ async fn values(keys: &[(&str, &str)]) -> Values {
         Config::from([("websocket.url", "ws://h/"), ("kafka.topic", "t")].map(|(k, v)| (k.into(), v.into())));
     config.extend(keys.iter().map(|(key, value)| (format!("{VARIABLE_PREFIX}{key}"), (*value).to_owned())));
     let (spec, _) = ConnectorSpec::parse("c", &config).expect("valid");
-    Values::new(&spec.feed.rules.variables, &SecretSources::default()).await.expect("no references to secrets")
+    Values::new(&spec.feed.rules.variables, crate::feed::DialOptions::default().secret_reader())
+        .await
+        .expect("no references to secrets")
 }
 
 fn message(values: &mut Values, text: &str, at_ms: u64) -> Result<String, String> {

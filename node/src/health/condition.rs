@@ -165,10 +165,24 @@ impl<'a> Condition<'a> {
         of_owner.unwrap_or_else(|| (totals().records_committed, totals().records_per_second))
     }
 
-    /// Returns a WebSocket connector's topic, or the topics that the tasks have used, separated by commas.
+    /// Returns a WebSocket connector's topic, or the topics that the tasks have used, separated by commas. Until they have
+    /// used one, it returns those that the configuration names.
     pub(crate) fn topic(&self) -> String {
-        let used = || Vec::from_iter(tasks::TaskTotals::of(&self.tasks).topics).join(",");
-        self.connector.config.topic().filter(|_| self.tasks.is_empty()).cloned().unwrap_or_else(used)
+        let config = &self.connector.config;
+        if self.tasks.is_empty() {
+            return config.topic().cloned().unwrap_or_default();
+        }
+        let used = tasks::TaskTotals::of(&self.tasks).topics;
+        let mut configured = ["topics", "topics.regex", "topic"].into_iter().filter_map(|key| config.get(key));
+        match configured.find(|value| !value.trim().is_empty()) {
+            Some(configured) if used.is_empty() => configured.clone(),
+            _ => Vec::from_iter(used).join(","),
+        }
+    }
+
+    /// Whether it cannot deliver because of an error, and is retrying. Its state is then `Starting`.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.state == ConnectorState::Starting && !self.is_starting_cleanly()
     }
 
     pub(crate) fn assignment(&self) -> Option<&'a Assignment> {

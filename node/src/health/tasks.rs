@@ -49,6 +49,11 @@ impl<'a> TaskCondition<'a> {
     pub(crate) fn is_waiting(&self) -> bool {
         self.state == ConnectorState::Starting && self.report.is_some_and(|report| report.phase == TaskPhase::Waiting)
     }
+
+    /// Returns when it began to wait, in milliseconds since 1970.
+    pub(crate) fn waiting_since_ms(&self) -> Option<u64> {
+        self.report.filter(|_| self.is_waiting())?.waiting_since_ms()
+    }
 }
 
 /// The sums over the tasks of a connector.
@@ -103,7 +108,9 @@ fn judge(snapshot: &ClusterSnapshot, task: &Task<'_>, report: Option<&TaskReport
     match report.map(|report| (report.phase, &report.message)) {
         None | Some((TaskPhase::Starting, _)) => (ConnectorState::Starting, format!("starting on {node}")),
         Some((TaskPhase::Running, _)) => (ConnectorState::Running, String::new()),
-        Some((TaskPhase::Waiting, why)) => (ConnectorState::Starting, format!("waiting on {node}: {why}")),
+        Some((TaskPhase::Waiting, why)) => {
+            (ConnectorState::Starting, format!("waiting {}; {node} keeps retrying", why.trim_end_matches('.')))
+        }
         Some((TaskPhase::Failed, why)) => {
             let name = &task.connector.name;
             (ConnectorState::Failed, format!("failed: {why}; fix that, then: wsctl connector restart {name}"))

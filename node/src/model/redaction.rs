@@ -1,22 +1,22 @@
-//! Redaction of connector configurations for the admin API, logs and events. It works per key and, inside headers,
-//! subscription messages and URLs, per part; `sensitive` decides what is secret. References are never resolved and stay
-//! visible. A value is either shown unchanged or contains `[hidden]`, which `config_update` relies on.
+//! Redaction of connector configurations for the admin API, logs and events. `secrecy` says where each key can hold a
+//! secret. References are never resolved and stay visible. A value is either shown unchanged or contains `[hidden]`, which
+//! `config_update` relies on.
 
+mod http;
 mod jdbc;
+mod secrecy;
 pub(super) mod url;
 
 use serde_json::Value;
-use twinfeed_connectors::KeyKind;
 
-use self::url::{looks_secret, redacted_url};
+pub(crate) use self::http::private_fields;
+use self::{
+    http::Redacted,
+    secrecy::Secrecy,
+    url::{looks_secret, redacted_url},
+};
 use super::{
-    classes::CLASSES,
     connector::Config,
-    feed_keys::{
-        AUTH_PASSWORD, AUTH_USER, CLIENT_PEM, OAUTH2_CLIENT_SECRET, OAUTH2_PARAMETERS, OAUTH2_TOKEN_URL, PING_MESSAGE,
-        PROXY_URL, REPLY_MESSAGE, SUBPROTOCOLS,
-    },
-    rule_keys::variable_key,
     secret::{HIDDEN, Secret},
     sensitive::{looks_like_token, names_login, sensitive, suspicious},
     spec_keys as keys,
@@ -52,8 +52,6 @@ const OPERATIONS: [&str; 27] = [
     "target",
     "type",
 ];
-/// Authentication schemes that mark a header value as a credential.
-const SCHEMES: [&str; 5] = ["basic ", "bearer ", "digest ", "hmac ", "token "];
 
 /// Returns the configuration for display, with `[hidden]` in place of whatever may be a secret. References to secrets
 /// stay visible, since they reveal nothing.
@@ -72,107 +70,55 @@ pub fn echoed_config(config: &Config) -> Config {
 
 /// Returns one value of [`redacted_config`].
 pub(super) fn redacted_value(key: &str, value: &str) -> String {
-    match key {
-        keys::WEBSOCKET_URL | keys::SECONDARY_URL | PROXY_URL | OAUTH2_TOKEN_URL | keys::BACKFILL_URL => {
-            redacted_url(value)
+    redact(key, value).shown
+}
+
+/// Returns whether the value has a part that is hidden as a possible secret, and is written without a reference.
+pub(super) fn may_hold_raw_secret(key: &str, value: &str) -> bool {
+    !value.trim().is_empty() && redact(key, value).has_raw_part
+}
+
+fn redact(key: &str, value: &str) -> Redacted {
+    let secrecy = Secrecy::of(key);
+    let shown = match secrecy {
+        Secrecy::HeaderPairs => return http::header_pairs(value),
+        Secrecy::HeaderObject => return http::header_object(value),
+        Secrecy::Fields => return http::fields(value),
+        Secrecy::Public => value.into(),
+        Secrecy::Subprotocols if http::are_public_subprotocols(value) => value.into(),
+        Secrecy::Whole | Secrecy::Subprotocols => unless_reference(value),
+        Secrecy::Url => redacted_urls(value),
+        Secrecy::JdbcUrl => jdbc::redacted_jdbc_url(value),
+        Secrecy::Message => redacted_message(value),
+        Secrecy::Messages => redacted_messages(value),
+        Secrecy::Undeclared if sensitive(key) => unless_reference(value),
+        // Whatever the key is for, the user info of a URL holds a password.
+        Secrecy::Undeclared if value.contains("://") && value.contains('@') => redacted_urls(value),
+        Secrecy::Undeclared => value.into(),
+    };
+    let is_raw = match secrecy {
+        // The key has a warning of its own, and a reference in it might not be resolved.
+        Secrecy::Undeclared => false,
+        Secrecy::Url | Secrecy::JdbcUrl => true,
+        _ => !Secret::new(value).has_reference(),
+    };
+    Redacted { has_raw_part: is_raw && shown != value, shown }
+}
+
+/// Redacts a URL. A list of several is hidden entirely if one of them has user info, since a password may contain a comma.
+fn redacted_urls(text: &str) -> String {
+    let is_list = text.split(['?', '#']).next().is_some_and(|start| start.matches("://").count() > 1);
+    match is_list {
+        true if Secret::new(text).with_references_as("").replace("//:@", "").replace("//@", "").contains('@') => {
+            HIDDEN.into()
         }
-        keys::HEADERS => redacted_pairs(value),
-        keys::HEADERS_JSON => redacted_headers(value),
-        keys::SUBSCRIPTION_MESSAGE | PING_MESSAGE | REPLY_MESSAGE | OAUTH2_PARAMETERS | keys::BACKFILL_MESSAGE => {
-            redacted_message(value)
-        }
-        keys::SUBSCRIPTION_MESSAGES => redacted_messages(value),
-        keys::AUTH_TOKEN | AUTH_USER | AUTH_PASSWORD | CLIENT_PEM | OAUTH2_CLIENT_SECRET => unless_reference(value),
-        SUBPROTOCOLS if is_secret_header("Sec-WebSocket-Protocol", value) => HIDDEN.into(),
-        "connection.url" => jdbc::redacted_jdbc_url(value),
-        _ if keys::definition(key).is_some() => value.into(),
-        _ if variable_key(key).is_some() => redacted_variable(key, value),
-        _ if kind_in_a_class(key) == Some(KeyKind::Password) => unless_reference(value),
-        _ if kind_in_a_class(key).is_some() => value.into(),
-        _ if is_public_registry_key(key) => value.into(),
-        _ if sensitive(key) => unless_reference(value),
-        // An unknown key: whatever it is for, the user info of a URL holds a password.
-        _ if value.contains("://") && value.contains('@') => match value.matches("://").count() {
-            1 => redacted_url(value),
-            _ => HIDDEN.into(),
-        },
-        _ => value.into(),
+        true => text.split(',').map(redacted_url).collect::<Vec<_>>().join(","),
+        false => redacted_url(text),
     }
-}
-
-/// Redacts a key of a variable. Its name says nothing about the key, even if it is `token`.
-fn redacted_variable(key: &str, value: &str) -> String {
-    match variable_key(key).unwrap_or_default().1 {
-        "type" | "algorithm" | "encoding" | "key.encoding" | "method" | "pointer" | "interval.ms" => value.into(),
-        "url" => redacted_url(value),
-        "headers" => redacted_headers(value),
-        "message" | "body" | "claims" | "header" => redacted_message(value),
-        _ => unless_reference(value),
-    }
-}
-
-/// Returns whether this key of a registry's connection holds no secret, although its name suggests one.
-fn is_public_registry_key(key: &str) -> bool {
-    let endings = [".credentials.source", "store.location", "store.type", ".logical.cluster", ".identity.pool.id"];
-    twinfeed_transform::registry_connection_key(key).is_some_and(|name| endings.iter().any(|it| name.ends_with(it)))
-}
-
-fn kind_in_a_class(key: &str) -> Option<KeyKind> {
-    CLASSES.iter().flat_map(|class| class.keys()).find(|known| known.name == key).map(|known| known.kind)
 }
 
 fn unless_reference(value: &str) -> String {
     if value.is_empty() || Secret::new(value.trim()).is_reference() { value.into() } else { HIDDEN.into() }
-}
-
-/// Redacts headers in the form `name:value,name:value`. Text after a comma inside a secret value is also secret.
-fn redacted_pairs(text: &str) -> String {
-    let mut shown = Vec::new();
-    let mut secret = false;
-    for pair in text.split(',') {
-        let header =
-            pair.split_once(':').filter(|(name, _)| http::HeaderName::from_bytes(name.trim().as_bytes()).is_ok());
-        secret = match header {
-            Some((name, value)) => is_secret_header(name, value.trim()),
-            None => secret || looks_like_token(pair.trim()),
-        };
-        shown.push(match header {
-            Some((name, _)) if secret => format!("{name}:{HIDDEN}"),
-            None if secret && !pair.trim().is_empty() => HIDDEN.to_owned(),
-            _ => pair.to_owned(),
-        });
-    }
-    shown.join(",")
-}
-
-fn is_secret_header(name: &str, value: &str) -> bool {
-    let lower = value.to_ascii_lowercase();
-    let scheme = SCHEMES.iter().find(|scheme| lower.starts_with(**scheme));
-    if value.is_empty() || Secret::new(&value[scheme.map_or(0, |scheme| scheme.len())..]).is_reference() {
-        return false;
-    }
-    // A subprotocol may carry a token, as in `Sec-WebSocket-Protocol: bearer, eyJ…`.
-    let mut parts = value.split(|c: char| c.is_whitespace() || matches!(c, ',' | ';'));
-    sensitive(name) || scheme.is_some() || parts.any(looks_like_token)
-}
-
-/// Redacts headers given as a JSON object. Anything else is hidden entirely.
-fn redacted_headers(text: &str) -> String {
-    let Ok(Value::Object(mut headers)) = serde_json::from_str::<Value>(text) else { return HIDDEN.into() };
-    let mut hidden = false;
-    for (name, value) in &mut headers {
-        let values = match value {
-            Value::Array(values) => values.iter_mut().collect(),
-            value => vec![value],
-        };
-        for value in values {
-            if value.as_str().is_none_or(|value| is_secret_header(name, value.trim())) {
-                *value = HIDDEN.into();
-                hidden = true;
-            }
-        }
-    }
-    if hidden { Value::Object(headers).to_string() } else { text.to_owned() }
 }
 
 /// Redacts a JSON list of messages, in which each string is a message of its own.
@@ -375,20 +321,46 @@ mod tests {
     }
 
     #[test]
-    fn headers_that_carry_a_credential_are_hidden_whatever_their_name() {
-        let commas = r#"Authorization: Digest a="x",response="CANARY",b c:CANARY,X-Plain:seen,x"#;
-        assert_eq!(shown(keys::HEADERS, commas), "Authorization:[hidden],[hidden],[hidden],X-Plain:seen,x");
-        let headers =
-            "X-Plain:seen,X-Odd: Bearer CANARY,Cookie:a=CANARY,Sec-WebSocket-Protocol: CANARYabc1234567890xyz";
-        let text = shown(keys::HEADERS, headers);
-        assert!(!text.contains("CANARY") && text.contains("X-Plain:seen"), "{text}");
-        let json = r#"{"Cookie":"a=CANARY; c=d,CANARY","X-Plain":"a,b","X-Api-Key":["CANARY"],"X-Ref":"${env:A}"}"#;
-        let text = shown(keys::HEADERS_JSON, json);
-        assert!(!text.contains("CANARY") && text.contains(r#""X-Plain":"a,b""#), "{text}");
-        assert!(text.contains("${env:A}"), "{text}");
-        assert_eq!(shown(keys::HEADERS_JSON, "CANARY"), HIDDEN);
+    fn header_values_are_hidden_whatever_their_name_unless_they_describe_the_client() {
+        let commas = r#"Authorization: Digest a="x",response="CANARY",b c:CANARY,Accept:seen,x"#;
+        assert_eq!(shown(keys::HEADERS, commas), "Authorization:[hidden],[hidden],[hidden],Accept:seen,x");
+        let pairs = "X-Api:CANARY,Origin:https://h,Sec-WebSocket-Protocol: CANARY";
+        assert_eq!(shown(keys::HEADERS, pairs), "X-Api:[hidden],Origin:https://h,Sec-WebSocket-Protocol:[hidden]");
+        for key in [keys::HEADERS_JSON, "twinfeed.vars.a.headers"] {
+            let text = shown(key, r#"{"User-Agent":"a,b","X-Api":["CANARY"],"X-Ref":"${env:A}"}"#);
+            assert_eq!(text, r#"{"User-Agent":"a,b","X-Api":["[hidden]"],"X-Ref":"${env:A}"}"#);
+            assert_eq!(shown(key, "CANARY"), HIDDEN);
+        }
         assert_eq!(shown(keys::HEADERS, "Authorization:Bearer ${env:A}"), "Authorization:Bearer ${env:A}");
         assert_eq!(shown(keys::HEADERS, "Authorization:Bearer ${env:A}CANARY"), "Authorization:[hidden]");
+    }
+
+    #[test]
+    fn literal_text_where_a_secret_can_be_is_hidden_and_warned_of_and_a_reference_is_neither() {
+        for (key, form) in [
+            ("twinfeed.vars.a.body", "grant_type=refresh_token&refresh=VALUE&at=${time:s}"),
+            ("twinfeed.vars.a.body", r#"{"r":{"x":["VALUE"]},"at":${time:s},"long":true}"#),
+            ("twinfeed.vars.a.body", "VALUE"),
+            ("twinfeed.vars.a.claims", r#"{"iss":"me","x":"VALUE","exp":${time:s+60}}"#),
+            ("twinfeed.vars.a.header", r#"{"x":"VALUE"}"#),
+            ("twinfeed.vars.a.message", "VALUE"),
+            ("twinfeed.vars.a.headers", r#"{"X-Api":"VALUE","X-Time":"${time:s}"}"#),
+            ("twinfeed.vars.a.url", "https://h/t?r=VALUE"),
+            ("twinfeed.websocket.subprotocols", "graphql-ws, VALUE"),
+            ("twinfeed.websocket.oauth2.token.parameters", r#"{"audience":"feeds","r":"VALUE"}"#),
+            (keys::HEADERS, "X-Time:${time:s},X-Api:VALUE"),
+            (keys::WEBSOCKET_URL, "wss://h/?symbol=a&r=VALUE"),
+            ("value.converter.schema.registry.url", "http://a,http://b/?r=VALUE"),
+            ("value.converter.basic.auth.user.info", "VALUE"),
+            ("connection.url", "jdbc:postgresql://h/d?password=VALUE"),
+        ] {
+            for literal in ["canary", "canary="] {
+                let value = form.replace("VALUE", literal);
+                assert!(!shown(key, &value).contains("canary") && may_hold_raw_secret(key, &value), "{key}={value}");
+            }
+            let value = form.replace("VALUE", "${env:A}");
+            assert!(shown(key, &value) == value && !may_hold_raw_secret(key, &value), "{key}={value}");
+        }
     }
 
     #[test]

@@ -32,6 +32,7 @@ use super::{
     connector::{Config, Redundancy},
     feed_keys::{RECEIVED_PER_SECOND_MAX, SUBSCRIPTION_MESSAGES_MAX},
     feed_url::FeedUrl,
+    redaction::may_hold_raw_secret,
     secret::Secret,
     spec_keys::{self as keys, KeyType, OutOfRange},
 };
@@ -151,6 +152,7 @@ impl ConnectorSpec {
         reader.check_unknown();
         reader.check_references();
         reader.check_message_syntax();
+        reader.warn_of_raw_secrets();
         let redundancy = match reader.text(keys::REDUNDANCY).as_deref() {
             Some("single") => Redundancy::Single,
             Some("triple") => Redundancy::Triple,
@@ -399,13 +401,7 @@ impl ConfigReader<'_> {
     fn url(&mut self, name: &str) -> Option<FeedUrl> {
         let text = self.text(name)?;
         match FeedUrl::parse(&text) {
-            Ok(url) => {
-                let authority = text.split(['/', '?', '#']).nth(2).unwrap_or_default();
-                if let Some((user_info, _)) = authority.rsplit_once('@') {
-                    self.warn_if_raw(name, &Secret::new(user_info));
-                }
-                Some(url)
-            }
+            Ok(url) => Some(url),
             Err(why) => {
                 self.invalid(name, &public_url(&text), &why, "for example wss://example.org/feed");
                 None
@@ -438,10 +434,9 @@ impl ConfigReader<'_> {
             .collect()
     }
 
-    fn warn_if_raw(&mut self, key: &str, secret: &Secret) {
-        // `Bearer ${env:TOKEN}` is fine: what matters is that the secret part is not in the configuration.
-        if !secret.has_reference() {
-            self.warn(key, "a raw secret is stored in the cluster state; use ${env:…} or ${file:…}");
+    fn warn_of_raw_secrets(&mut self) {
+        for (key, _) in self.config.iter().filter(|(key, value)| may_hold_raw_secret(key, value)) {
+            self.warn(key, "it may hold a raw secret, which is stored in the cluster state; use ${env:…} or ${file:…}");
         }
     }
 }

@@ -58,7 +58,7 @@ fn a_configuration_of_the_original_connector_is_accepted_unchanged() {
     assert_eq!(spec.topic.default.properties["retention.ms"], "1000");
     assert_eq!(spec.producer_overrides["compression.type"], "lz4");
     let warned: Vec<_> = warnings.iter().map(|w| w.key.as_str()).collect();
-    assert_eq!(warned, ["somebody.elses.key", "websocket.headers", "twinfeed.partition"]);
+    assert_eq!(warned, ["somebody.elses.key", "websocket.headers", "websocket.headers", "twinfeed.partition"]);
 }
 
 #[test]
@@ -415,7 +415,7 @@ fn no_secret_survives_redaction_debug_or_errors() {
         ("websocket.url", "wss://u:canary@h/p?token=canary"),
         ("twinfeed.websocket.secondary.url", "ws://canary@h/?canary"),
         ("websocket.auth.token", "canary"),
-        ("websocket.headers", "Authorization: canary,X-Api-Key:canary,X-Plain:seen"),
+        ("websocket.headers", "Authorization: canary,X-Api-Key:canary,Accept:seen"),
         ("websocket.subscription.message", r#"{"op":"authKeyExpires","args":["canary",17,{"n":"canary"}]}"#),
         ("twinfeed.websocket.subscription.messages", r#"[{"token":["canary"]}]"#),
         ("producer.override.sasl.jaas.config", "canary"),
@@ -424,7 +424,7 @@ fn no_secret_survives_redaction_debug_or_errors() {
     let config: Config = config(&pairs);
     let shown = format!("{:?}", redacted_config(&config));
     assert!(!shown.contains("canary"), "{shown}");
-    assert!(shown.contains("X-Plain:seen"));
+    assert!(shown.contains("Accept:seen"));
     let (spec, warnings) = ConnectorSpec::parse("c1", &config).expect("valid");
     assert!(!format!("{spec:?} {warnings:?}").contains("canary"));
     assert!(warnings.iter().any(|w| w.key == "websocket.auth.token" && w.message.contains("raw secret")));
@@ -656,7 +656,7 @@ fn a_request_has_one_authorization_and_one_list_of_subprotocols() {
     let (user, password) = (("twinfeed.websocket.auth.user", "me"), ("twinfeed.websocket.auth.password", "canary"));
     let (spec, warnings) = parsed(&[user, password]);
     assert_eq!(spec.feed.login.basic.map(|(user, _)| user.expose().to_owned()).as_deref(), Some("me"));
-    assert!(warnings.len() == 1 && warnings[0].message.contains("raw secret"), "{warnings:?}");
+    assert!(warnings.len() == 2 && warnings.iter().all(|it| it.message.contains("raw secret")), "{warnings:?}");
     assert!(errors(&[password])[0].message.contains("has no effect without"));
     assert!(errors(&[user, ("websocket.auth.token", "x")])[0].message.contains("are mutually exclusive"));
     assert!(errors(&[("twinfeed.websocket.auth.user", "a:b")])[0].message.contains("cannot contain a colon"));
@@ -745,7 +745,7 @@ fn oauth2_needs_its_credentials_and_a_destination_for_the_token() {
         ("twinfeed.websocket.oauth2.token.parameters", r#"{"password":"canary"}"#),
     ];
     let (spec, warnings) = parsed(&raw);
-    assert!(warnings.len() == 1 && warnings[0].message.contains("raw secret"), "{warnings:?}");
+    assert!(warnings.len() == 3 && warnings.iter().all(|it| it.message.contains("raw secret")), "{warnings:?}");
     let shown = format!("{spec:?} {:?}", redacted_config(&config(&raw)));
     assert!(!shown.contains("canary") && shown.contains("https://h/token"), "{shown}");
 }

@@ -1,6 +1,10 @@
 //! The tasks of a file or database connector: where they run, and what they report.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -96,4 +100,19 @@ pub struct TaskReport {
     pub last_gap_ms: u64,
     /// The first topics that it has read or written.
     pub topics: Vec<String>,
+}
+
+impl TaskReport {
+    /// Sets the phase to waiting. The time is a part of the message, so that nodes of earlier releases show it too.
+    pub(crate) fn set_waiting(&mut self, since_ms: u64, why: &str) {
+        let since = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(since_ms));
+        (self.phase, self.message) = (TaskPhase::Waiting, format!("since {since}: {why}"));
+    }
+
+    /// Returns when the task began to wait, in milliseconds since 1970. None if it does not wait, or does not say.
+    pub(crate) fn waiting_since_ms(&self) -> Option<u64> {
+        let message = self.message.strip_prefix("since ").filter(|_| self.phase == TaskPhase::Waiting)?;
+        let since = humantime::parse_rfc3339(message.split_once(": ")?.0).ok()?;
+        u64::try_from(since.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
+    }
 }

@@ -14,7 +14,7 @@ use super::{
     policy::Policy,
     proxy::tunnel,
     redactor::Redactor,
-    secrets::SecretSources,
+    secrets::SecretReader,
     tls::{self, TlsConfigs},
 };
 use crate::model::{
@@ -35,7 +35,7 @@ impl<T: AsyncRead + AsyncWrite + AsRawFd + Unpin + Send> Bytestream for T {}
 #[derive(Clone, Copy)]
 pub(crate) struct Client<'a> {
     pub(crate) policy: &'a Policy,
-    pub(crate) secrets: &'a SecretSources,
+    pub(crate) secrets: SecretReader<'a>,
     pub(crate) tls: &'a TlsConfigs,
     pub(crate) proxy: Option<&'a FeedUrl>,
     /// A file of CAs to trust in addition to the public ones.
@@ -47,7 +47,7 @@ pub(crate) struct Client<'a> {
 
 impl<'a> Client<'a> {
     /// Returns a client without a proxy or further CAs.
-    pub(crate) fn new(policy: &'a Policy, secrets: &'a SecretSources, tls: &'a TlsConfigs) -> Self {
+    pub(crate) fn new(policy: &'a Policy, secrets: SecretReader<'a>, tls: &'a TlsConfigs) -> Self {
         Self { policy, secrets, tls, proxy: None, ca_file: None, connect_ms: STEP_MS, step_ms: STEP_MS }
     }
 
@@ -64,7 +64,7 @@ impl<'a> Client<'a> {
         sent: &mut Redactor,
     ) -> Result<Box<dyn Bytestream>, Error> {
         if let Some(why) = self.policy.refuses_endpoint(endpoint) {
-            return Err(Error::Refused { host: endpoint.host.clone(), why });
+            return Err(Error::Refused { host: endpoint.address(), why });
         }
         if !endpoint.secure {
             return Ok(Box::new(self.open_tcp(endpoint, sent).await?));
@@ -82,7 +82,7 @@ impl<'a> Client<'a> {
         let Some(url) = self.proxy else { return connect(endpoint, self.policy, self.connect_ms).await };
         let proxy = self.endpoint(url, sent).await?;
         if let Some(why) = self.policy.refuses_port(proxy.port) {
-            return Err(Error::Refused { host: proxy.host, why });
+            return Err(Error::Refused { host: proxy.address(), why });
         }
         let mut tcp = connect(&proxy, self.policy, self.connect_ms).await?;
         with_timeout(DialStage::Proxy, self.step_ms, tunnel(&mut tcp, &proxy, endpoint, self.policy, sent)).await??;
@@ -101,7 +101,7 @@ pub(crate) async fn with_timeout<T>(
 /// Connects to the allowed address that accepts first.
 async fn connect(endpoint: &Endpoint, policy: &Policy, limit_ms: u64) -> Result<TcpStream, Error> {
     let host = &endpoint.host;
-    let unreachable = |source| Error::Unreachable { host: host.clone(), source };
+    let unreachable = |source| Error::Unreachable { host: endpoint.address(), source };
     let connecting = async {
         let found = lookup_host((host.as_str(), endpoint.port)).await.map_err(unreachable)?;
         let (mut allowed, mut why) = (Vec::new(), "the name resolves to no address".to_owned());
@@ -113,7 +113,7 @@ async fn connect(endpoint: &Endpoint, policy: &Policy, limit_ms: u64) -> Result<
         }
         match race(alternate_families(allowed), TcpStream::connect).await {
             Some(connected) => connected.map_err(unreachable),
-            None => Err(Error::Refused { host: host.clone(), why }),
+            None => Err(Error::Refused { host: endpoint.address(), why }),
         }
     };
     let stream = with_timeout(DialStage::Connect, limit_ms, connecting).await??;

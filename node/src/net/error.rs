@@ -81,7 +81,7 @@ impl fmt::Display for UpgradeRefusal {
     }
 }
 
-/// The reason why a connection ended or an attempt to connect failed.
+/// The reason why a connection ended or an attempt to connect failed. A `host` includes the port.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The configuration, a reference in it, or a local file is unusable.

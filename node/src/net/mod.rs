@@ -2,7 +2,7 @@
 //! services. Every one goes through a [`Client`], and so through the same address policy, proxy, TLS settings and limits.
 //!
 //! `client` opens a byte stream (`policy`, `proxy`, `tls`), and `http` sends one request over it. `secrets` resolves
-//! references, and `redactor` keeps their values out of the server's text in an `error`.
+//! references within the limits of `secret_access`, and `redactor` keeps their values out of the server's text in an `error`.
 
 mod client;
 pub(crate) mod error;
@@ -12,6 +12,8 @@ mod proxy;
 mod redactor;
 pub(crate) mod response;
 mod retry_after;
+mod secret_access;
+mod secret_file;
 mod secrets;
 mod tls;
 mod verifier;
@@ -21,5 +23,7 @@ pub use error::{DialStage, Error, UpgradeRefusal};
 pub(crate) use http::{HttpError, Request, Response, USER_AGENT, basic_authorization};
 pub use policy::Policy;
 pub(crate) use redactor::Redactor;
+pub(crate) use secret_access::{NodeSecrets, SecretAccess, SecretScope};
+pub(crate) use secrets::SecretReader;
 pub use secrets::SecretSources;
 pub use tls::TlsConfigs;

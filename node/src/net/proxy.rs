@@ -21,7 +21,7 @@ pub(crate) async fn tunnel(
     sent: &mut Redactor,
 ) -> Result<(), Error> {
     if let Some(why) = literal_address(&to.host).and_then(|address| policy.refuses(address)) {
-        return Err(Error::Refused { host: to.host.clone(), why });
+        return Err(Error::Refused { host: to.address(), why });
     }
     let failed = |why: String| Error::ended(EndKind::Connect, format!("the proxy {}: {why}", proxy.authority));
     let to = to.address();

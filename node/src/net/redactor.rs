@@ -6,9 +6,9 @@ use std::{collections::VecDeque, fmt};
 
 use super::error::printable;
 use crate::model::{
-    redaction::{redacted_message, secrets_of_messages},
+    redaction::{private_fields, redacted_message, secrets_of_messages},
     secret::HIDDEN,
-    sensitive::{looks_like_token, sensitive},
+    sensitive::looks_like_token,
 };
 
 /// Shorter values are not redacted: they are not secrets, and hiding every `1` would garble the text.
@@ -71,11 +71,12 @@ impl Redactor {
         }
     }
 
-    /// Records the secret values of a request's body, which is JSON or a form.
+    /// Records the values in a request's body that may be secrets, also as a server decodes them from a form.
     pub(crate) fn note_body(&mut self, body: &str) {
-        let of_form = form_urlencoded::parse(body.as_bytes()).filter(|(name, _)| sensitive(name));
-        let secrets = secrets_of_messages(&[body.to_owned()]).into_iter().chain(of_form.map(|(_, value)| value.into()));
-        secrets.for_each(|secret| self.note_computed(&secret));
+        for value in private_fields(body) {
+            form_urlencoded::parse(value.as_bytes()).for_each(|(decoded, _)| self.note_computed(&decoded));
+            self.note_computed(&value);
+        }
     }
 
     /// Records the list elements that look like tokens. The others are names, which are useful in an error.
@@ -141,5 +142,12 @@ mod tests {
         ] {
             assert_eq!(sent.redact(text), shown, "{text}");
         }
+    }
+
+    #[test]
+    fn a_value_of_a_body_is_hidden_in_the_response_whatever_its_name() {
+        let mut sent = Redactor::default();
+        sent.note_body("grant_type=refresh_token&refresh=canary%2Fvalue");
+        assert_eq!(sent.redact("refresh_token canary/value is invalid"), "refresh_token [hidden] is invalid");
     }
 }

@@ -1,6 +1,7 @@
 //! Resolves references such as `${env:NAME}` on the node at dial time, so that the next connection uses a rotated
 //! secret and no secret is ever stored. Anyone who may create a connector can write references, so only variables with
 //! a prefix and regular files below one directory are readable, and resolved values are not resolved again.
+//! `secret_access` limits this further for each connector.
 
 use std::{
     env::VarError,
@@ -8,20 +9,19 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustix::fs::OFlags;
-use tokio::io::AsyncReadExt;
-
-use super::{error::Error, redactor::Redactor};
+use super::{
+    error::Error,
+    redactor::Redactor,
+    secret_access::SecretAccess,
+    secret_file::{self, TEXT_BYTES_MAX},
+};
 use crate::{
     model::{
         connector::Config,
-        secret::{Secret, SecretPart, TOKEN_REFERENCE},
+        secret::{HIDDEN, Secret, SecretPart, TOKEN_REFERENCE},
     },
     telemetry::cause,
 };
-
-/// Largest file read, in bytes.
-const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The sources that references may read on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,37 +41,53 @@ impl Default for SecretSources {
 }
 
 impl SecretSources {
+    /// Replaces every reference in `values` with its value, for the node's own use. An error names the key, never a value.
+    ///
+    /// # Errors
+    /// When a referenced variable or file does not exist or may not be read.
+    pub async fn resolve_all(&self, values: &Config) -> Result<Config, String> {
+        SecretReader { sources: self, access: &SecretAccess::default() }.resolve_all(values).await
+    }
+}
+
+/// Reads secrets on behalf of a connector.
+#[derive(Clone, Copy)]
+pub(crate) struct SecretReader<'a> {
+    pub(crate) sources: &'a SecretSources,
+    pub(crate) access: &'a SecretAccess,
+}
+
+/// Why a secret was not read, as the rest of a sentence that begins with its reference.
+enum Refusal {
+    /// The connector may not read it.
+    Forbidden(String),
+    /// It cannot be read on this node. Another node may have it, or it may be provided later.
+    Unavailable(String),
+}
+
+impl Refusal {
+    fn of(self, reference: &str) -> String {
+        let (Self::Forbidden(why) | Self::Unavailable(why)) = self;
+        format!("{reference} {why}")
+    }
+}
+
+impl SecretReader<'_> {
     /// Replaces every reference in `secret` with its value, and records the values in `sent`.
-    pub(crate) async fn resolve(&self, secret: &Secret, sent: &mut Redactor) -> Result<String, Error> {
+    pub(crate) async fn resolve(self, secret: &Secret, sent: &mut Redactor) -> Result<String, Error> {
         let mut text = String::new();
         for part in secret.parts() {
-            let resolved = match part {
-                SecretPart::Literal(literal) => {
-                    text.push_str(literal);
-                    continue;
-                }
-                SecretPart::Token => match &self.token {
-                    Some(token) => token.expose().to_owned(),
-                    None => return Err(unusable(format!("{TOKEN_REFERENCE} is not available here"))),
-                },
-                SecretPart::Env(name) => self.variable(name)?,
-                SecretPart::File { path, key: None } => self.file(&format!("${{file:{path}}}"), path).await?,
-                SecretPart::File { path, key: Some(key) } => self.property(path, key).await?,
-                SecretPart::Directory { path, file } => {
-                    self.file(&format!("${{directory:{path}:{file}}}"), &format!("{path}/{file}")).await?
-                }
-            };
-            sent.note(&resolved);
-            text.push_str(&resolved);
+            let value = self.value(&part).await.map_err(|why| Error::Unusable(why.of(&written(&part))))?;
+            if !matches!(part, SecretPart::Literal(_)) {
+                sent.note(&value);
+            }
+            text.push_str(&value);
         }
         Ok(text)
     }
 
     /// Replaces every reference in `values` with its value. An error names the key, never a value.
-    ///
-    /// # Errors
-    /// When a referenced variable or file does not exist or may not be read.
-    pub async fn resolve_all(&self, values: &Config) -> Result<Config, String> {
+    pub(crate) async fn resolve_all(self, values: &Config) -> Result<Config, String> {
         let mut resolved = Config::new();
         for (key, value) in values {
             let value = self.resolve(&Secret::new(value.as_str()), &mut Redactor::default()).await;
@@ -84,90 +100,121 @@ impl SecretSources {
         Ok(resolved)
     }
 
-    /// Reads a text file below the root, such as a certificate.
-    pub(crate) async fn read_file(&self, path: &str) -> Result<String, String> {
-        self.file(path, path).await.map_err(|error| match error {
-            Error::Unusable(why) => why,
-            other => other.reason().to_string(),
-        })
+    /// Returns why the connector may not read one of the references in `secret`, if so. A missing one is no reason.
+    pub(crate) async fn forbidden(self, secret: &Secret) -> Option<String> {
+        for part in secret.parts() {
+            if let Err(refusal @ Refusal::Forbidden(_)) = self.value(&part).await {
+                return Some(refusal.of(&written(&part)));
+            }
+        }
+        None
     }
 
-    fn variable(&self, name: &str) -> Result<String, Error> {
-        if !name.starts_with(&self.env_prefix) {
-            let prefix = &self.env_prefix;
-            return Err(unusable(format!("${{env:{name}}} is not allowed; only variables named {prefix}* are")));
+    /// Reads a text file below the root, such as a certificate.
+    pub(crate) async fn read_file(self, path: &str) -> Result<String, String> {
+        self.text(path).await.map_err(|why| why.of(path))
+    }
+
+    /// Reads a binary file below the root. Errors name `reference`.
+    pub(crate) async fn bytes(self, reference: &str, path: &str, bytes_max: u64) -> Result<Vec<u8>, Error> {
+        self.whole_file(path, bytes_max).await.map_err(|why| Error::Unusable(why.of(reference)))
+    }
+
+    async fn value(self, part: &SecretPart<'_>) -> Result<String, Refusal> {
+        match *part {
+            SecretPart::Literal(literal) => Ok(literal.to_owned()),
+            SecretPart::Token => {
+                let token = self.sources.token.as_ref().ok_or_else(|| unavailable("is not available here"))?;
+                Ok(token.expose().to_owned())
+            }
+            SecretPart::Env(name) => self.variable(name).await,
+            SecretPart::File { path, key: None } => self.text(path).await,
+            SecretPart::File { path, key: Some(key) } => self.property(path, key).await,
+            SecretPart::Directory { path, file } => self.text(&format!("{path}/{file}")).await,
         }
-        std::env::var(name).map_err(|error| {
-            let why = match error {
-                VarError::NotPresent => "is not set on this node; set it in the environment of every node",
-                VarError::NotUnicode(_) => "is not utf-8 text",
-            };
-            unusable(format!("${{env:{name}}} {why}"))
-        })
+    }
+
+    async fn variable(self, name: &str) -> Result<String, Refusal> {
+        let prefix = &self.sources.env_prefix;
+        if !name.starts_with(prefix) {
+            return Err(unavailable(format!("is not allowed; only variables named {prefix}* are")));
+        }
+        self.access.check_variable(name).map_err(Refusal::Forbidden)?;
+        let value = std::env::var(name).map_err(|error| match error {
+            VarError::NotPresent => unavailable("is not set on this node; set it in the environment of every node"),
+            VarError::NotUnicode(_) => unavailable("is not utf-8 text"),
+        })?;
+        self.access.check_value(value.as_bytes(), None).await.map_err(Refusal::Forbidden)?;
+        Ok(value)
     }
 
     /// Reads one key of a properties file. The value is trimmed, as in Kafka Connect.
-    async fn property(&self, path: &str, key: &str) -> Result<String, Error> {
-        let reference = format!("${{file:{path}:{key}}}");
-        let text = self.file(&reference, path).await?;
-        let properties = twinfeed_properties::read(&text);
-        let mut properties = properties
-            .map_err(|why| unusable(format!("{reference} does not refer to a valid .properties file: {why}")))?;
-        let value = properties.remove(key).map(|value| value.trim().to_owned());
-        value.ok_or_else(|| unusable(format!("{reference} names a key that the file does not have")))
+    async fn property(self, path: &str, key: &str) -> Result<String, Refusal> {
+        let bytes = self.unchecked_content(path, TEXT_BYTES_MAX).await?;
+        let properties = twinfeed_properties::read(&text_of(&bytes)?);
+        let value = properties.as_ref().ok().and_then(|all| all.get(key)).map(|value| value.trim().to_owned());
+        // The check comes first, because whether a secret file has a certain key tells something about its content.
+        let checked = self.access.check_value(value.as_deref().unwrap_or_default().as_bytes(), Some(&bytes)).await;
+        checked.map_err(Refusal::Forbidden)?;
+        properties.map_err(|why| unavailable(format!("does not refer to a valid .properties file: {why}")))?;
+        value.ok_or_else(|| unavailable("names a key that the file does not have"))
     }
 
-    /// Reads a file, without its trailing line ends. Errors name `reference`.
-    async fn file(&self, reference: &str, path: &str) -> Result<String, Error> {
-        let text = String::from_utf8(self.bytes(reference, path, FILE_BYTES_MAX).await?);
-        let text = text.map_err(|_| unusable(format!("{reference} is not utf-8 text")))?;
-        Ok(text.trim_end_matches(['\n', '\r']).to_owned())
+    async fn text(self, path: &str) -> Result<String, Refusal> {
+        text_of(&self.whole_file(path, TEXT_BYTES_MAX).await?)
     }
 
-    /// Reads a regular file below the root. Errors name `reference`.
-    pub(crate) async fn bytes(&self, reference: &str, path: &str, bytes_max: u64) -> Result<Vec<u8>, Error> {
-        let refused = |why: &str| unusable(format!("{reference} {why}"));
+    async fn whole_file(self, path: &str, bytes_max: u64) -> Result<Vec<u8>, Refusal> {
+        let bytes = self.unchecked_content(path, bytes_max).await?;
+        self.access.check_value(&bytes, None).await.map_err(Refusal::Forbidden)?;
+        Ok(bytes)
+    }
+
+    /// Reads a regular file below the root. The caller checks the part that it hands out.
+    async fn unchecked_content(self, path: &str, bytes_max: u64) -> Result<Vec<u8>, Refusal> {
+        let file_root = &self.sources.file_root;
         let outside = |remark: &str| {
-            let root = self.file_root.display();
-            refused(&format!("is not below secrets.file_root ({root}){remark}; move the file there or change that key"))
+            let root = file_root.display();
+            unavailable(format!(
+                "is not below secrets.file_root ({root}){remark}; move the file there or change that key"
+            ))
         };
-        let root = tokio::fs::canonicalize(&self.file_root).await.map_err(|error| {
-            if error.kind() == ErrorKind::NotFound && !Path::new(path).starts_with(&self.file_root) {
+        let root = tokio::fs::canonicalize(file_root).await.map_err(|error| {
+            if error.kind() == ErrorKind::NotFound && !Path::new(path).starts_with(file_root) {
                 return outside(", which does not exist on this node");
             }
-            let (root, why) = (self.file_root.display(), cause::describe(&error));
-            refused(&format!("needs secrets.file_root ({root}), which cannot be opened on this node: {why}"))
+            let (root, why) = (file_root.display(), cause::describe(&error));
+            unavailable(format!("needs secrets.file_root ({root}), which cannot be opened on this node: {why}"))
         })?;
-        let real =
-            tokio::fs::canonicalize(Path::new(path)).await.map_err(|_| refused("does not exist on this node"))?;
+        let real = tokio::fs::canonicalize(path).await.map_err(|_| unavailable("does not exist on this node"))?;
         if !real.starts_with(&root) {
             return Err(outside(""));
         }
-        // Check the file type before opening, since opening a device can have side effects, and again afterwards, since
-        // the file may have been replaced. The flags keep a FIFO from blocking and a new symbolic link from escaping
-        // the root.
-        let kind = tokio::fs::metadata(&real).await.map_err(|_| refused("cannot be read"))?;
-        if !kind.is_file() {
-            return Err(refused("is not a regular file"));
-        }
-        let careful = OFlags::NONBLOCK | OFlags::NOFOLLOW;
-        let mut options = tokio::fs::OpenOptions::new();
-        options.read(true).custom_flags(careful.bits().cast_signed());
-        let file = options.open(&real).await.map_err(|_| refused("cannot be read"))?;
-        if !file.metadata().await.is_ok_and(|kind| kind.is_file()) {
-            return Err(refused("is not a regular file"));
-        }
-        let mut bytes = Vec::new();
-        let read = file.take(bytes_max + 1).read_to_end(&mut bytes).await.map_err(|_| refused("cannot be read"))?;
-        if read as u64 > bytes_max {
-            return Err(refused(&format!("is larger than {bytes_max} bytes")));
-        }
-        Ok(bytes)
+        self.access.check_path(&real).await.map_err(Refusal::Forbidden)?;
+        secret_file::read(&real, bytes_max).await.map_err(Refusal::Unavailable)
     }
 }
 
-fn unusable(why: String) -> Error {
-    Error::Unusable(why)
+/// Returns a file's text without its trailing line ends.
+fn text_of(bytes: &[u8]) -> Result<String, Refusal> {
+    let text = str::from_utf8(bytes).map_err(|_| unavailable("is not utf-8 text"))?;
+    Ok(text.trim_end_matches(['\n', '\r']).to_owned())
+}
+
+/// Returns a reference as it is written in a configuration.
+fn written(part: &SecretPart<'_>) -> String {
+    match part {
+        SecretPart::Literal(_) => HIDDEN.to_owned(),
+        SecretPart::Token => TOKEN_REFERENCE.to_owned(),
+        SecretPart::Env(name) => format!("${{env:{name}}}"),
+        SecretPart::File { path, key: None } => format!("${{file:{path}}}"),
+        SecretPart::File { path, key: Some(key) } => format!("${{file:{path}:{key}}}"),
+        SecretPart::Directory { path, file } => format!("${{directory:{path}:{file}}}"),
+    }
+}
+
+fn unavailable(why: impl Into<String>) -> Refusal {
+    Refusal::Unavailable(why.into())
 }
 
 #[cfg(test)]
@@ -175,7 +222,8 @@ mod tests {
     use super::*;
 
     async fn resolved(sources: &SecretSources, text: &str) -> Result<String, String> {
-        sources.resolve(&Secret::new(text), &mut Redactor::default()).await.map_err(|error| error.reason())
+        let reader = SecretReader { sources, access: &SecretAccess::default() };
+        reader.resolve(&Secret::new(text), &mut Redactor::default()).await.map_err(|error| error.reason())
     }
 
     #[tokio::test]

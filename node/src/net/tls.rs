@@ -96,7 +96,7 @@ pub(crate) async fn handshake(
         }
     };
     let connected = TlsConnector::from(config).connect(name, tcp).await;
-    connected.map_err(|source| Error::Tls { host: host.to_owned(), source })
+    connected.map_err(|source| Error::Tls { host: endpoint.address(), source })
 }
 
 fn config(verifier: ServerVerifier, client_pem: Option<&str>) -> Result<Arc<ClientConfig>, String> {

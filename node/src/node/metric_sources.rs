@@ -58,6 +58,8 @@ fn task_facts(id: &str, report: &TaskReport) -> Option<TaskFacts> {
         connector,
         index,
         is_running: report.phase == TaskPhase::Running,
+        has_note: report.phase == TaskPhase::Running && !report.message.is_empty(),
+        waiting_since_ms: report.waiting_since_ms().unwrap_or(0),
         committed: report.records_committed,
         filtered: report.records_filtered,
         skipped: report.records_skipped,

@@ -37,8 +37,9 @@ pub(super) fn admin_limits(config: &NodeConfig) -> api::Limits {
 }
 
 /// Builds the node's policy for feed connections and secret references.
-pub(super) fn dial_options(config: &NodeConfig) -> feed::DialOptions {
-    feed::DialOptions {
+pub(super) fn dial_options(prepared: &PreparedConfig) -> feed::DialOptions {
+    let config = &prepared.config;
+    let options = feed::DialOptions {
         policy: feed::Policy {
             allow: config.feeds.allow.clone(),
             deny: config.feeds.deny.clone(),
@@ -47,15 +48,17 @@ pub(super) fn dial_options(config: &NodeConfig) -> feed::DialOptions {
         },
         secrets: config.secrets.sources(),
         ..feed::DialOptions::default()
-    }
+    };
+    options.with_secret_access(prepared.secret_access.clone())
 }
 
 pub(super) fn settings(
-    config: &NodeConfig,
+    prepared: &PreparedConfig,
     topics: kafka::SharedTopicClients,
     emit: coordinator::Emit,
     spills: SpillStore,
 ) -> Settings {
+    let config = &prepared.config;
     Settings {
         node: config.name.clone(),
         bootstrap: config.kafka.bootstrap.clone(),
@@ -63,7 +66,7 @@ pub(super) fn settings(
         topics,
         openings: kafka::InitPermits::default(),
         message_bytes_max: config.limits.internal_message_bytes_max,
-        dial: dial_options(config),
+        dial: dial_options(prepared),
         emit,
         taps: Taps::default(),
         spills,
@@ -162,9 +165,9 @@ mod tests {
 
     #[tokio::test]
     async fn every_key_of_kafka_and_the_feeds_reaches_the_writers() {
-        let config = loaded(FILE).prepare().await.expect("the references resolve").config;
+        let prepared = loaded(FILE).prepare().await.expect("the references resolve");
         let spills = SpillStore::open(tempfile::tempdir().expect("a directory").path()).expect("empty");
-        let settings = settings(&config, kafka::SharedTopicClients::default(), Arc::new(|_| {}), spills);
+        let settings = settings(&prepared, kafka::SharedTopicClients::default(), Arc::new(|_| {}), spills);
         assert_eq!(settings.bootstrap, "k1:9092,k2:9092");
         assert_eq!(settings.kafka_properties["client.id"], "a-twinfeed-node");
         assert_eq!(settings.kafka_properties["security.protocol"], "ssl");

@@ -72,9 +72,14 @@ pub(super) fn analyse(spec: &ConnectorSpec, config: &Config, observed: &[Observa
 
 impl Report {
     fn describe_control(&mut self, kinds: &ControlKinds, config: &Config) {
-        let name = |kind: &str| if kind.is_empty() { "unnamed".to_owned() } else { kind.to_owned() };
-        let preamble =
-            kinds.preamble.iter().take(KINDS_SHOWN_MAX).map(|(kind, count)| format!("{count} of {}", name(kind)));
+        let preamble = kinds.preamble.iter().take(KINDS_SHOWN_MAX).map(|(kind, count)| {
+            let messages = if *count == 1 { "message" } else { "messages" };
+            if kind.is_empty() {
+                format!("{count} {messages} without a type field")
+            } else {
+                format!("{count} {messages} with {kind}")
+            }
+        });
         self.findings.push(("preamble", or_none(preamble.collect::<Vec<_>>().join("; "))));
         let heartbeats: Vec<&str> = kinds.heartbeats.iter().take(KINDS_SHOWN_MAX).map(String::as_str).collect();
         self.findings.push(("heartbeats", or_none(heartbeats.join("; "))));

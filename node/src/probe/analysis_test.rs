@@ -44,7 +44,7 @@ fn a_counter_of_the_connection_is_excluded_and_heartbeats_are_ignored() {
     let expected =
         "twinfeed.dedup.fields.exclude=/seq twinfeed.dedup.mode=fields twinfeed.websocket.ignore.match=/type=heartbeat";
     assert_eq!((report.verdict, keys(&report).as_str()), (Verdict::Redundant, expected));
-    assert_eq!([finding(&report, "preamble"), finding(&report, "skew")], ["1 of /type=welcome", "7 ms"]);
+    assert_eq!([finding(&report, "preamble"), finding(&report, "skew")], ["1 message with /type=welcome", "7 ms"]);
     assert!(finding(&report, "sequence numbers").starts_with("/id;"), "{report:?}");
 }
 

@@ -239,6 +239,14 @@ impl RaftHandle {
         self.log_index_at_start
     }
 
+    /// Returns whether the log that this process found at its start has been applied. A leader may have replaced its end
+    /// with fewer entries, which the log of an idle cluster never outgrows, so it also suffices that all of the log is applied.
+    pub(crate) fn has_replayed_log(&self) -> bool {
+        let status = self.status.borrow();
+        status.applied_index >= self.log_index_at_start
+            || (status.applied_index > 0 && status.applied_index == status.last_log_index)
+    }
+
     /// Returns the connections to other nodes.
     pub fn peers(&self) -> Peers {
         self.member.peers.clone()

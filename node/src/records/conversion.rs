@@ -269,7 +269,7 @@ impl Conversion {
 fn unconvertible(record: &OutRecord, fault: &Fault) -> Unconvertible {
     let (sequence, epoch) = (record.sequence, record.epoch);
     let hint = "fix the configuration, or skip such messages with errors.tolerance=all";
-    let what = format!("cannot convert message {sequence} of epoch {epoch} to a record");
+    let what = format!("cannot convert a message of the feed to a record (epoch={epoch} sequence={sequence})");
     Unconvertible { what, why: format!("{}; {hint}", fault.summary), is_temporary: false }
 }
 
@@ -559,7 +559,7 @@ mod tests {
         let records = records(1, 1, &payloads);
         let refused = convert(&conversion(&[], false), &records).expect_err("not JSON");
 
-        assert!(refused.to_string().contains("message 2 of epoch 1") && !refused.to_string().contains("secret"));
+        assert!(refused.to_string().contains("epoch=1 sequence=2") && !refused.to_string().contains("secret"));
         let same = [("transforms", "price")];
         let (made, unwritten) = convert(&conversion(&same, true), &records).expect("it is tolerated");
         assert_eq!(made.iter().map(|(_, record)| &record.payload[..]).collect::<Vec<_>>(), [b"1", b"2"]);

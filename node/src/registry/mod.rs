@@ -133,7 +133,7 @@ impl Shared {
         let (Connector { name, revision, config, .. }, raft) = (&self.connector, &self.node.raft);
         let spec = RegistrySpec::of(config, request.converter);
         let spec = spec.ok_or_else(|| SchemaError::Refused(format!("{} has no valid registry", request.converter)))?;
-        let fetched = RegistryClient::new(&spec, &self.node.dial).schema(request).await?;
+        let fetched = RegistryClient::new(&spec, &self.node.dial.for_connector(name)).schema(request).await?;
         let schema = serde_json::to_string(&fetched).unwrap_or_default();
         let command = Command::StoreSchema { name: name.clone(), revision: *revision, key: key.to_owned(), schema };
         let proposal = Proposal { request_id: String::new(), asked: 0, proposed_at_ms: wall_ms(), command };

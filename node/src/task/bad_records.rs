@@ -25,6 +25,8 @@ pub(super) struct Fault {
     message: String,
     /// The message may quote the record.
     is_sensitive: bool,
+    /// Set if the record is probably good and the connector has the wrong converter.
+    wrong_converter: Option<String>,
 }
 
 impl Fault {
@@ -35,7 +37,9 @@ impl Fault {
             failure.may_quote_record() && !failure.message.starts_with("JsonConverter with schemas.enable requires");
         let (cause, Failure { stage, class, exception, message }) = (failure.cause(), failure);
         match cause {
-            Cause::Record => Ok(Self { stage: stage.name(), class, exception, message, is_sensitive }),
+            Cause::Record => {
+                Ok(Self { stage: stage.name(), class, exception, message, is_sensitive, wrong_converter: None })
+            }
             Cause::RegistryUnavailable => Err(TaskError::Unavailable(message)),
             Cause::NoSchema => Err(TaskError::Blocked(message)),
         }
@@ -43,7 +47,30 @@ impl Fault {
 
     /// Creates the fault of a connector class, or of the producer. `message` does not quote the record.
     pub(super) fn new(stage: &'static str, class: &'static str, message: String) -> Self {
-        Self { stage, class, exception: DATA_EXCEPTION, message, is_sensitive: false }
+        Self { stage, class, exception: DATA_EXCEPTION, message, is_sensitive: false, wrong_converter: None }
+    }
+
+    /// Names the converter to set if one that uses no schema registry has failed on a record in a registry's format.
+    pub(super) fn with_format_of(self, record: &Encoded) -> Self {
+        let (part, bytes) = match self.stage {
+            _ if self.class.starts_with("io.confluent.") => return self,
+            "KEY_CONVERTER" => ("key", &record.key),
+            "VALUE_CONVERTER" => ("value", &record.value),
+            _ => return self,
+        };
+        // The format is a zero, the schema's id in four bytes, and the data.
+        let (format, converter, otherwise) = match bytes.as_deref() {
+            Some([0, _, _, _, _, b'{', .., b'}']) => ("JSON Schema", "json.JsonSchemaConverter", ""),
+            Some([0, _, _, _, _, _, ..]) => {
+                ("Avro or Protobuf", "avro.AvroConverter", " (or io.confluent.connect.protobuf.ProtobufConverter)")
+            }
+            _ => return self,
+        };
+        let advice = format!(
+            "the {part} is {format} in the format of a schema registry; set {part}.converter=io.confluent.connect.\
+             {converter}{otherwise} and {part}.converter.schema.registry.url"
+        );
+        Self { wrong_converter: Some(advice), ..self }
     }
 }
 
@@ -61,6 +88,9 @@ impl BadRecords {
     fn describe(&self, fault: &Fault, origin: Origin<'_>) -> String {
         let place = origin.map(|(at, offset)| format!("offset {offset} of {}-{}: ", at.topic, at.partition));
         let (place, Fault { stage, class, exception, message, .. }) = (place.unwrap_or_default(), fault);
+        if let Some(advice) = &fault.wrong_converter {
+            return format!("{place}{advice}");
+        }
         if fault.is_sensitive && !self.policy.quotes_records {
             return format!(
                 "{place}{exception} in stage {stage} in {class} (errors.log.include.messages=true shows why)"
@@ -72,6 +102,9 @@ impl BadRecords {
     /// Returns the error with which a task that is not tolerant fails.
     pub(super) fn failure(&self, fault: &Fault, origin: Origin<'_>) -> TaskError {
         let text = self.describe(fault, origin);
+        if fault.wrong_converter.is_some() {
+            return TaskError::Failed(format!("wrong converter for {text}"));
+        }
         TaskError::Failed(format!("bad record: {text}; with errors.tolerance=all the task would continue after it"))
     }
 

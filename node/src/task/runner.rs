@@ -129,11 +129,11 @@ impl Runner {
 
     async fn prepare<'a>(&'a self, stop: &'a CancellationToken) -> Result<Attempt<'a>, TaskError> {
         let connector::Connector { name, config, .. } = &self.connector;
-        let TaskSettings { dial, files, .. } = &self.settings;
+        let dial = self.settings.dial.for_connector(name);
         let class = class_of(config).ok_or_else(|| TaskError::Failed("this release lacks the class".to_owned()))?;
         let resolvable = config.iter().filter(|(key, _)| is_resolved(key));
         let resolvable: Config = resolvable.map(|(key, value)| (key.clone(), value.clone())).collect();
-        let resolved = dial.secrets.resolve_all(&resolvable).await.map_err(TaskError::Blocked)?;
+        let resolved = dial.secret_reader().resolve_all(&resolvable).await.map_err(TaskError::Blocked)?;
         let (mut spec, _) = TaskSpec::parse(class, (name, config), &resolved).map_err(invalid)?;
         spec.chain = spec.chain.with_schemas(&self.schemas);
         if spec.connector.is_local() && !self.is_tied_to_node() {
@@ -149,8 +149,8 @@ impl Runner {
             count: self.count,
             cluster: cluster.0,
             epoch: self.epoch.0,
-            files: files.clone(),
-            host: Arc::new(NodeHost { policy: dial.policy.clone(), secrets: dial.secrets.clone() }),
+            files: self.settings.files.clone(),
+            host: Arc::new(NodeHost { dial }),
         };
         let bad_records = BadRecords { task: self.id.clone(), policy: spec.errors.clone() };
         Ok(Attempt { runner: self, spec: Arc::new(spec), kafka, context, bad_records, stop })

@@ -33,7 +33,7 @@ const MONITOR_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval for committing unchanged positions again: Kafka expires the offsets of a group without members.
 const RECOMMIT_INTERVAL: Duration = Duration::from_secs(60);
-const TARGET: &str = "the target";
+const TARGET: &str = "the database or file";
 
 type Offsets = BTreeMap<TopicPartition, i64>;
 

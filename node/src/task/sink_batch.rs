@@ -31,7 +31,7 @@ impl Batch {
                     batch.indexes.push(index);
                 }
                 Ok(None) => {}
-                Err(failure) => drop(batch.faults.insert(index, Fault::of(failure)?)),
+                Err(failure) => drop(batch.faults.insert(index, Fault::of(failure)?.with_format_of(record))),
             }
         }
         Ok(Self { consumed, ..batch })

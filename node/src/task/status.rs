@@ -60,8 +60,10 @@ pub(super) struct Status {
 #[derive(Default)]
 struct StatusState {
     report: TaskReport,
-    /// The steps in progress, with their start.
-    steps: BTreeMap<&'static str, Instant>,
+    /// The steps in progress, with their start on both clocks.
+    steps: BTreeMap<&'static str, (Instant, u64)>,
+    /// The first of the errors that it has had since it last ran, in milliseconds since 1970.
+    waiting_since_ms: u64,
     /// Skipped records that no event has reported yet.
     unreported: Counts,
     reported_at: Option<Instant>,
@@ -108,17 +110,20 @@ impl Status {
         let mut state = self.lock();
         state.sample_rate();
         let mut report = state.report.clone();
-        let slow = state.steps.iter().min_by_key(|(_, since)| **since).filter(|(_, it)| it.elapsed() > SLOW_AFTER);
-        if let Some((what, since)) = slow.filter(|_| matches!(report.phase, TaskPhase::Starting | TaskPhase::Running)) {
-            let seconds = since.elapsed().as_secs();
-            (report.phase, report.message) = (TaskPhase::Waiting, format!("{what} has not responded for {seconds} s"));
+        let slow = state.steps.iter().min_by_key(|(_, since)| **since).filter(|(_, it)| it.0.elapsed() > SLOW_AFTER);
+        match (report.phase, slow) {
+            (TaskPhase::Waiting, _) => report.set_waiting(state.waiting_since_ms, &state.report.message),
+            (TaskPhase::Starting | TaskPhase::Running, Some((what, (since, since_ms)))) => {
+                report.set_waiting(*since_ms, &format!("{what} has not responded for {} s", since.elapsed().as_secs()));
+            }
+            _ => {}
         }
         report
     }
 
     /// Runs a step that waits for `what`, such as `Kafka`.
     pub(super) async fn step<T>(&self, what: &'static str, work: impl Future<Output = T>) -> T {
-        self.lock().steps.insert(what, Instant::now());
+        self.lock().steps.insert(what, (Instant::now(), wall_ms()));
         let _step = Step(self, what);
         work.await
     }
@@ -132,8 +137,9 @@ impl Status {
         let mut state = self.lock();
         let before = std::mem::replace(&mut state.report.phase, phase);
         state.report.message = message.chars().take(MESSAGE_CHARS_MAX).collect();
-        if phase != TaskPhase::Running {
-            state.report.retries += u64::from(phase == TaskPhase::Waiting);
+        state.report.retries += u64::from(phase == TaskPhase::Waiting);
+        if before != TaskPhase::Waiting {
+            state.waiting_since_ms = wall_ms();
         }
         drop(state);
         match phase {

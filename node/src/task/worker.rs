@@ -65,7 +65,7 @@ impl TaskWorker {
                 _ = tick.tick() => {}
             }
             // While the log is replayed, the state shows assignments of the past.
-            if self.raft.status().borrow().applied_index >= self.raft.log_index_at_start() {
+            if self.raft.has_replayed_log() {
                 self.reconcile();
                 self.publish();
             }

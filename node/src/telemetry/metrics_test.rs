@@ -46,8 +46,14 @@ fn metrics(facts: Facts) -> (Metrics, Arc<Mutex<Facts>>) {
     let risks = [("trades", true, false), ("quiet", false, true)];
     metrics
         .derive_risks_from(move || risks.map(|(name, at_risk, idle)| (name.to_owned(), Risk { at_risk, idle })).into());
-    let task =
-        TaskFacts { connector: "sink".into(), lag: Some(3), last_commit_ms: 1, last_gap_ms: 1, ..TaskFacts::default() };
+    let task = TaskFacts {
+        connector: "sink".into(),
+        lag: Some(3),
+        last_commit_ms: 1,
+        last_gap_ms: 1,
+        waiting_since_ms: 1,
+        ..TaskFacts::default()
+    };
     metrics.derive_tasks_from(move || vec![task.clone()]);
     (metrics, facts)
 }

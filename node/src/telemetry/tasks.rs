@@ -13,6 +13,8 @@ pub(crate) struct TaskFacts {
     pub(crate) connector: String,
     pub(crate) index: u32,
     pub(crate) is_running: bool,
+    pub(crate) has_note: bool,
+    pub(crate) waiting_since_ms: u64,
     pub(crate) committed: u64,
     pub(crate) filtered: u64,
     pub(crate) skipped: u64,
@@ -34,7 +36,13 @@ const COUNTERS: [Family<u64>; 5] = [
     ("task_retries", "Times the task was opened again after an error", |task| task.retries),
 ];
 
-const GAUGES: [Family<Option<f64>>; 4] = [
+const GAUGES: [Family<Option<f64>>; 6] = [
+    ("task_has_note", "1 while a running task is held back or may have skipped rows", |task| {
+        Some(u8::from(task.has_note).into())
+    }),
+    ("task_waiting_since_timestamp_seconds", "Unix time at which it began to wait", |task| {
+        seconds(task.waiting_since_ms)
+    }),
     ("task_running", "1 unless the task is starting, waiting or failed", |task| Some(u8::from(task.is_running).into())),
     ("task_lag", "Offsets, bytes or ids that are left to read; absent while unknown", |task| Some(task.lag? as f64)),
     ("task_last_commit_timestamp_seconds", "Unix time of the last commit", |task| seconds(task.last_commit_ms)),

@@ -146,10 +146,11 @@ impl Worker {
     }
 
     async fn reconcile(&mut self) {
-        let log_index = self.raft.log_index_at_start();
-        if self.raft.status().borrow().applied_index < log_index {
+        if !self.raft.has_replayed_log() {
             return;
         }
+        // The log may have become shorter since the start.
+        let log_index = self.raft.log_index_at_start().min(self.raft.status().borrow().applied_index);
         let state = self.raft.state().borrow().clone();
         self.history.note(&state, *self.epoch_at_start.get_or_insert(state.epoch_at(log_index)));
         self.split_off_moved(&state).await;

@@ -170,7 +170,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
             when_full: spec.when_full,
             tells_gaps: spec.records.gap_topic.is_some(),
         },
-        feed: feed::Subscription { url, spec: feed, dial: settings.dial.clone() },
+        feed: feed::Subscription { url, spec: feed, dial: settings.dial.for_connector(name) },
         target,
         calendar,
         creation: kafka::TopicCreation::of(&spec.topic, &spec.topic.name, message_bytes_max),
@@ -214,7 +214,8 @@ pub(super) async fn kafka_of(
     options.properties.clone_from(&settings.kafka_properties);
     let Some(connector) = sole_connector.and_then(|name| state.connectors().get(name)) else { return Ok(options) };
     let spec = parsed(connector)?;
-    let resolved = settings.dial.secrets.resolve_all(&spec.producer_overrides);
+    let dial = settings.dial.for_connector(&connector.name);
+    let resolved = dial.secret_reader().resolve_all(&spec.producer_overrides);
     let resolved = tokio::time::timeout(RESOLVE_TIMEOUT, resolved).await.map_err(|_| StartError::ResolveTimeout)?;
     let given = resolved.map_err(|why| StartError::UnresolvedOverride { why })?;
     let accepted = kafka::overrides(&given, spec.feed.message_bytes_max)

@@ -40,7 +40,7 @@ async fn configurations_of_the_original_connector_deliver_from_the_venues_they_a
         let config = example["config"].as_object().expect("a map");
         let config: Config = config.iter().map(|(key, value)| (key.clone(), text(value))).collect();
         let (_, warnings) = ConnectorSpec::parse(name, &config).expect("valid as it is");
-        assert!(warnings.iter().all(|warning| warning.key == "websocket.auth.token"), "{name}: {warnings:?}");
+        assert!(warnings.iter().all(|warning| warning.message.contains("raw secret")), "{name}: {warnings:?}");
 
         let server = listen().await;
         let pairs: Vec<_> = config.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();

@@ -240,7 +240,7 @@ async fn a_port_and_a_scheme_that_the_node_does_not_allow_are_refused() {
         change(&mut limited.dial.policy);
         let mut feed = Feed::start_with(limited);
         let (reason, ..) = feed.connect_failed().await;
-        assert!(reason.starts_with("refused to connect to 127.0.0.1: ") && reason.contains(expected), "{reason}");
+        assert!(reason.starts_with("refused to connect to 127.0.0.1:") && reason.contains(expected), "{reason}");
         feed.stop().await;
     }
 }

@@ -76,7 +76,10 @@ async fn inside() {
         drop(tcp);
         feed.closed().await;
         let (reason, ..) = feed.connect_failed().await;
-        assert!(reason.starts_with("refused to connect to feed.example: a loopback address"), "{reason}");
+        assert!(
+            reason.starts_with("refused to connect to feed.example:") && reason.contains(": a loopback address"),
+            "{reason}"
+        );
     }
     feed.stop().await;
     assert!(asked.load(Ordering::Relaxed) >= ATTEMPTS, "each attempt resolves the name once");

@@ -61,7 +61,7 @@ async fn a_redirect_does_not_lead_where_a_url_may_not() {
     let mut feed = Feed::start_with(wanted);
     redirects(&server, "ws://127.0.0.2:9/").await;
     let (reason, ..) = feed.connect_failed().await;
-    assert!(reason.starts_with("refused to connect to 127.0.0.2"), "{reason}");
+    assert!(reason.starts_with("refused to connect to 127.0.0.2:9: "), "{reason}");
     feed.stop().await;
 }
 
@@ -112,7 +112,7 @@ async fn a_proxy_is_no_way_to_addresses_that_are_refused() {
     for host in ["169.254.169.254", "2852039166", "0xa9.0xfe.0xa9.0xfe"] {
         let mut feed = Feed::start(&format!("ws://{host}/x"), &pairs);
         let (reason, ..) = feed.connect_failed().await;
-        assert!(reason.starts_with(&format!("refused to connect to {host}: a cloud metadata service")), "{reason}");
+        assert!(reason.starts_with(&format!("refused to connect to {host}:80: a cloud metadata service")), "{reason}");
         feed.stop().await;
     }
 }
@@ -130,7 +130,7 @@ async fn the_address_policy_applies_to_the_proxy_itself() {
         change(&mut limited.dial.policy);
         let mut feed = Feed::start_with(limited);
         let (reason, ..) = feed.connect_failed().await;
-        assert!(reason.starts_with("refused to connect to 127.0.0.1: ") && reason.contains(expected), "{reason}");
+        assert!(reason.starts_with("refused to connect to 127.0.0.1:") && reason.contains(expected), "{reason}");
         feed.stop().await;
     }
 }

@@ -226,7 +226,7 @@ async fn no_more_frames_wait_than_the_configured_queue_size() {
 async fn a_refused_connection_is_retried_and_gives_up_when_told_to() {
     let server = listen().await;
     let url = server.url.clone();
-    let refused = "cannot connect to 127.0.0.1: connection refused";
+    let refused = &*format!("cannot connect to {}: connection refused", url.split('/').nth(2).unwrap());
     drop(server);
     let mut pairs = QUICK.to_vec();
     pairs.push(("websocket.reconnect.max.attempts", "3"));

@@ -114,8 +114,7 @@ async fn a_server_that_asks_for_a_certificate_gets_it() {
 #[tokio::test]
 async fn an_unknown_authority_is_refused() {
     let event = listen("127.0.0.1").await.attempt(&[]).await;
-    let refused =
-        |reason: &str| reason.starts_with("TLS handshake with 127.0.0.1 failed") && reason.contains("unknown CA");
+    let refused = |reason: &str| reason.starts_with("TLS handshake with 127.0.0.1:") && reason.contains("unknown CA");
     assert!(matches!(&event, FeedEvent::ConnectFailed { reason, .. } if refused(reason)), "{event:?}");
 }
 
@@ -124,7 +123,7 @@ async fn a_certificate_of_another_host_is_refused() {
     let server = listen("elsewhere.example").await;
     let event = server.attempt(&[("twinfeed.tls.ca.file", &server.ca_file)]).await;
     let refused =
-        |reason: &str| reason.starts_with("TLS handshake with 127.0.0.1 failed") && reason.contains("not valid for");
+        |reason: &str| reason.starts_with("TLS handshake with 127.0.0.1:") && reason.contains("not valid for");
     assert!(matches!(&event, FeedEvent::ConnectFailed { reason, .. } if refused(reason)), "{event:?}");
 }
 

@@ -212,6 +212,6 @@ async fn a_token_server_is_no_way_to_addresses_that_are_refused() {
     public_only.dial.policy.allow.clear();
     let mut feed = Feed::start_with(public_only);
     let (reason, ..) = feed.connect_failed().await;
-    assert!(reason.contains("refused to connect to 127.0.0.1: a loopback address"), "{reason}");
+    assert!(reason.contains("refused to connect to 127.0.0.1:") && reason.contains(": a loopback address"), "{reason}");
     feed.stop().await;
 }

@@ -27,6 +27,7 @@ const FIRST_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The keys that can hold the request headers.
 const HEADER_KEYS: [&str; 2] = ["websocket.headers", "twinfeed.websocket.headers"];
+const FEED_KEYS: (&str, &str) = ("websocket.url", "kafka.topic");
 const CONNECTOR_CLASS: &str = "io.conduktor.connect.websocket.WebSocketSourceConnector";
 
 pub(super) const EXAMPLES: &str = "\
@@ -43,13 +44,13 @@ pub(crate) struct Arguments {
     #[arg(required_unless_present = "from_file")]
     pub(super) name: Option<String>,
     /// WebSocket URL of the feed, ws:// or wss://
-    #[arg(long, required_unless_present = "from_file")]
+    #[arg(long, required_unless_present_any = ["from_file", "config"])]
     pub(super) url: Option<String>,
     /// URL for the secondary subscription, if the feed offers a second one
     #[arg(long, value_name = "URL", conflicts_with = "single")]
     pub(super) secondary_url: Option<String>,
     /// Kafka topic
-    #[arg(long, required_unless_present = "from_file")]
+    #[arg(long, required_unless_present_any = ["from_file", "config"])]
     pub(super) topic: Option<String>,
     /// Message to send after each connect, as text or @FILE; repeatable, sent in order
     #[arg(long, value_name = "JSON|@FILE")]
@@ -83,7 +84,12 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Result<(), Error> {
     let (dry_run, wait) = (arguments.dry_run, arguments.wait);
     let stopped = arguments.stopped.then_some(TargetState::Stopped);
-    let (name, Definition { config, initial_state, .. }) = read(arguments, invocation.output)?;
+    let has_file = arguments.from_file.is_some();
+    let (name, definition) = read(arguments, invocation.output)?;
+    if !has_file {
+        check_feed_flags(&definition.config)?;
+    }
+    let (config, initial_state) = (definition.config.clone(), definition.initial_state);
     let initial_state = stopped.or(initial_state).unwrap_or(TargetState::Running);
     let call = invocation.change(format!("wsctl connector get {name}"));
     let request = CreateConnectorRequest {
@@ -105,7 +111,9 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
         })?;
     let connector = expect_connector(response.connector)?;
     let words = if dry_run { "would be created (dry run)" } else { "created" };
-    changed(invocation, &connector, words, &response.warnings)?;
+    let mut warnings = response.warnings;
+    warnings.extend(definition.converter_warning(|key| connector.config.contains_key(key)));
+    changed(invocation, &connector, words, &warnings)?;
     if wait {
         invocation.output.progress(&format!("Waiting until {name} delivers ..."));
         until(invocation, &name, Condition::Delivering).await?;
@@ -129,7 +137,7 @@ async fn warn_if_unreachable(invocation: &mut Invocation, name: &str) {
             let why = Some(status.message + &status.note).filter(|why| !why.is_empty());
             return why.into_iter().for_each(|why| invocation.output.progress(&format!("warning: {why}")));
         }
-        if !status.tasks.is_empty() && status.message.contains("waiting on ") {
+        if !status.tasks.is_empty() && status.waiting {
             return invocation.output.progress(&format!("warning: {}", status.message));
         }
         if let Some(feed) = status.subscriptions.iter().find(|feed| !feed.last_error.is_empty()) {
@@ -143,7 +151,7 @@ async fn warn_if_unreachable(invocation: &mut Invocation, name: &str) {
 
 /// Merges the file and the flags. Flags take precedence.
 pub(super) fn read(arguments: Arguments, output: Output) -> Result<(String, Definition), Error> {
-    let Definition { name: file_name, mut config, initial_state } = match &arguments.from_file {
+    let Definition { name: file_name, mut config, initial_state, is_from_connect } = match &arguments.from_file {
         Some(path) => read_one(path, output)?,
         None => {
             let config = Config::from([("connector.class".to_owned(), CONNECTOR_CLASS.to_owned())]);
@@ -156,10 +164,12 @@ pub(super) fn read(arguments: Arguments, output: Output) -> Result<(String, Defi
             "pass NAME, or add \"name\" to the file (in JSON, next to \"config\")",
         )
     })?;
+    let class = arguments.config.iter().rfind(|(key, _)| key == "connector.class").map(|(_, class)| class);
+    let (url_key, topic_key) = flag_keys(class.or(config.get("connector.class")).map_or("", String::as_str));
     let mut put = |key: &str, value: Option<String>| value.map(|value| config.insert(key.to_owned(), value));
-    put("websocket.url", arguments.url.clone());
+    put(url_key, arguments.url.clone());
     put("twinfeed.websocket.secondary.url", arguments.secondary_url.clone());
-    put("kafka.topic", arguments.topic.clone());
+    put(topic_key, arguments.topic.clone());
     put("websocket.auth.token", arguments.auth_token_file.as_deref().map(token).transpose()?);
     put("twinfeed.redundancy", arguments.single.then(|| "single".to_owned()));
     let messages = arguments.subscribe.iter().map(|text| message(text)).collect::<Result<Vec<_>, _>>()?;
@@ -173,7 +183,29 @@ pub(super) fn read(arguments: Arguments, output: Output) -> Result<(String, Defi
         config.insert(key.to_owned(), value);
     }
     config.extend(arguments.config);
-    Ok((name, Definition { name: None, config, initial_state }))
+    Ok((name, Definition { name: None, config, initial_state, is_from_connect }))
+}
+
+/// Checks that a WebSocket connector has its URL and topic. The flags are optional for other classes.
+fn check_feed_flags(config: &Config) -> Result<(), Error> {
+    let is_feed = flag_keys(config.get("connector.class").map_or("", String::as_str)) == FEED_KEYS;
+    for (flag, key) in [("--url", FEED_KEYS.0), ("--topic", FEED_KEYS.1)] {
+        if is_feed && !config.contains_key(key) {
+            let hint = "pass it, or name another class with --config connector.class=CLASS";
+            return Err(Error::usage(format!("a WebSocket connector needs {flag}"), hint));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the keys that `--url` and `--topic` set in a connector of this class.
+fn flag_keys(class: &str) -> (&'static str, &'static str) {
+    match class.rsplit('.').next().unwrap_or(class).trim_end_matches("Connector") {
+        "JdbcSink" | "FileStreamSink" => ("connection.url", "topics"),
+        "JdbcSource" => ("connection.url", "topic.prefix"),
+        "FileStreamSource" => ("connection.url", "topic"),
+        _ => FEED_KEYS,
+    }
 }
 
 /// Encodes headers as a configuration key and value: in the original connector's `name:value,name:value` form, or as a

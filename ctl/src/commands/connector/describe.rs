@@ -6,7 +6,7 @@ use twinfeed_proto::admin::{
     Connector, ConnectorState, ConnectorStatus, Event, StreamEventsRequest, Subscription, Task,
 };
 
-use super::{feeds, fetch, item, redundancy_word, state_name, state_word};
+use super::{WAITING, feeds, fetch, item, redundancy_word, state_name, state_word};
 use crate::{
     commands::events,
     error::Error,
@@ -85,7 +85,11 @@ fn roles(page: &mut Page, status: &ConnectorStatus) {
 }
 
 fn task(task: &Task, now: SystemTime) -> String {
-    let mut parts = vec![format!("{} at {}: {}", task.index, or_dash(&task.node), state_name(task.state()))];
+    let state = match &task.waiting_since {
+        Some(since) => format!("{WAITING} for {}", age_of(Some(since), now)),
+        None => state_name(task.state()).to_owned(),
+    };
+    let mut parts = vec![format!("{} at {}: {state}", task.index, or_dash(&task.node))];
     parts.extend(task.lag.map(|lag| format!("lag {}", count(lag))));
     let counters = [
         (task.records_committed, "written"),

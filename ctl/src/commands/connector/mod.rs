@@ -157,6 +157,8 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
     Ok(EXIT_OK)
 }
 
+const WAITING: &str = "WAITING";
+
 /// The columns of [`item`].
 pub(crate) const COLUMNS: &[Column] = &[
     Left("NAME"),
@@ -176,6 +178,13 @@ pub(crate) const COLUMNS: &[Column] = &[
     Wide("LAG"),
     Wide("MESSAGE"),
 ];
+
+/// Returns the columns for these connectors. If one of them has tasks, a narrow table also shows the lag.
+pub(crate) fn columns(connectors: &[Connector]) -> Vec<Column> {
+    let has_tasks = connectors.iter().filter_map(|it| it.status.as_ref()).any(|status| !status.tasks.is_empty());
+    let shown = |column: &Column| if has_tasks && matches!(column, Wide("LAG")) { Right("LAG") } else { *column };
+    COLUMNS.iter().map(shown).collect()
+}
 
 /// Converts a connector to its table row, JSON and name.
 pub(crate) fn item(connector: &Connector, now: SystemTime) -> Item {
@@ -221,9 +230,12 @@ pub(crate) fn last_message(status: &ConnectorStatus) -> Option<&Timestamp> {
     status.subscriptions.iter().map(|feed| &feed.last_message).chain(commits).flatten().max_by_key(|at| at.seconds)
 }
 
-/// Returns the name of the connector's state.
+/// Returns the connector's state as people read it. The API has no state `WAITING`, and calls it `STARTING`.
 pub(crate) fn state_word(connector: &Connector) -> &'static str {
-    state_name(connector.status.as_ref().map_or(ConnectorState::Unspecified, |status| status.state()))
+    match &connector.status {
+        Some(status) if status.waiting => WAITING,
+        status => state_name(status.as_ref().map_or(ConnectorState::Unspecified, ConnectorStatus::state)),
+    }
 }
 
 /// Returns a state's name without the protobuf prefix, such as `RUNNING`.

@@ -71,7 +71,7 @@ impl Watch {
                 }
             }
         }
-        let text = "the connection is lost: the database is not working on the statement that was sent";
+        let text = "the connection is lost: the database reports that it is not running the task's statement";
         DbError::new(ErrorKind::Unavailable, text)
     }
 }

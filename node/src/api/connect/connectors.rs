@@ -50,7 +50,7 @@ impl RestCall<'_> {
                 parts.insert("status".to_owned(), json!(ConnectorStateInfo::of(&snapshot, connector)));
             }
             if expanded.contains(&"info") {
-                parts.insert("info".to_owned(), json!(ConnectorInfo::of(&snapshot, connector)));
+                parts.insert("info".to_owned(), json!(ConnectorInfo::of(&snapshot, connector, self.caller)));
             }
             parts
         };
@@ -71,7 +71,7 @@ impl RestCall<'_> {
     /// Answers a create or an update.
     fn saved(&self, name: &str, saved: &Saved, headers: &HeaderMap) -> RestResult {
         let snapshot = saved.snapshot.as_ref().expect("only a dry run has no snapshot, and this API has none");
-        let mut info = ConnectorInfo::of(snapshot, find_connector(snapshot, name)?);
+        let mut info = ConnectorInfo::of(snapshot, find_connector(snapshot, name)?, self.caller);
         if saved.effect != Effect::Created {
             return Ok(ok(&info));
         }
@@ -85,12 +85,12 @@ impl RestCall<'_> {
 
     pub(super) async fn info(&self, name: &str) -> RestResult {
         let snapshot = self.snapshot(name).await?;
-        Ok(ok(&ConnectorInfo::of(&snapshot, find_connector(&snapshot, name)?)))
+        Ok(ok(&ConnectorInfo::of(&snapshot, find_connector(&snapshot, name)?, self.caller)))
     }
 
     pub(super) async fn config(&self, name: &str) -> RestResult {
         let snapshot = self.snapshot(name).await?;
-        Ok(ok(&responses::config(find_connector(&snapshot, name)?)))
+        Ok(ok(&responses::config(find_connector(&snapshot, name)?, self.caller)))
     }
 
     /// Replaces the whole configuration, and creates the connector if it does not exist.
@@ -141,10 +141,10 @@ impl RestCall<'_> {
     pub(super) async fn tasks(&self, name: &str) -> RestResult {
         let snapshot = self.snapshot(name).await?;
         let connector = find_connector(&snapshot, name)?;
-        let mut config = responses::config(connector);
+        let mut config = responses::config(connector, self.caller);
         let class = class_of(&connector.config).map(|class| class.name().replace("Connector", "Task"));
         config.insert("task.class".to_owned(), class.unwrap_or_else(|| TASK_CLASS.to_owned()));
-        let tasks = ConnectorInfo::of(&snapshot, connector).tasks;
+        let tasks = ConnectorInfo::of(&snapshot, connector, self.caller).tasks;
         Ok(ok(&tasks.iter().map(|id| json!({"id": id, "config": config})).collect::<Vec<_>>()))
     }
 

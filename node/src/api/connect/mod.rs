@@ -165,7 +165,7 @@ impl Connect {
             (_, ConnectResource::Offsets(name)) => call.offsets(&name).await,
             (_, ConnectResource::Plugins) => Ok(plugins::list(&query)),
             (_, ConnectResource::PluginConfig(plugin)) => plugins::config(&plugin),
-            (_, ConnectResource::PluginValidation(plugin)) => call.validate(&plugin, body),
+            (_, ConnectResource::PluginValidation(plugin)) => call.validate(&plugin, body).await,
             (_, ConnectResource::Loggers) => Ok(call.loggers()),
             ("PUT", ConnectResource::Logger(name)) => call.set_level(&name, &query, body).await,
             (_, ConnectResource::Logger(name)) => call.logger(&name),
@@ -201,8 +201,8 @@ async fn answer(
     request: Request,
 ) -> Response {
     if page::has(request.uri().path()) {
-        let (asked, _) = request.into_parts();
-        return StatusPage::new(connect.admin, connect.guard).respond(&asked, &peer).await;
+        let (asked, body) = request.into_parts();
+        return StatusPage::new(connect.admin, connect.guard).respond(&asked, body, &peer).await;
     }
     connect.respond(request, &peer).await.unwrap_or_else(IntoResponse::into_response)
 }

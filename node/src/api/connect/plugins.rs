@@ -87,7 +87,7 @@ pub(super) fn config(plugin: &str) -> RestResult {
 
 impl RestCall<'_> {
     /// Returns `ConfigInfos`: every key with its value and errors. Changes nothing.
-    pub(super) fn validate(&self, plugin: &str, body: &str) -> RestResult {
+    pub(super) async fn validate(&self, plugin: &str, body: &str) -> RestResult {
         let config = body::config(&body::parse::<RawConfigValues>(body)?)?;
         let name = config.get("name").map(|name| name.trim()).unwrap_or_default();
         check_size(name, &config)?;
@@ -101,7 +101,7 @@ impl RestCall<'_> {
             let text = format!("Included connector type {class} does not match request type {plugin}");
             return Err(RestError::bad_request(text));
         }
-        let mut errors = match self.admin.validate(name, &config) {
+        let mut errors = match self.admin.validate(name, &config).await {
             Ok(_) => Vec::new(),
             Err(Error::Invalid { fields, .. }) => worded(name, fields),
             Err(error) => return Err(error.into()),

@@ -7,13 +7,15 @@ use serde::Serialize;
 
 use super::VERSION;
 use crate::{
+    admin::Caller,
     api::plugins::connector_type,
     health::{ClusterSnapshot, Condition, ConnectorState, TaskCondition},
     model::{
+        access::AccessRole,
         classes::class_of,
         connector::{Config, Connector, Redundancy, TargetState},
         ids::NodeId,
-        redaction::echoed_config,
+        redaction::{echoed_config, redacted_config},
         spec_keys::{CONNECTOR_CLASS, CONNECTOR_CLASSES, TASKS_MAX},
     },
 };
@@ -57,6 +59,9 @@ pub(super) struct TaskState {
     pub(super) id: u32,
     #[serde(flatten)]
     part: WorkerState,
+    /// What holds a running task back, or limits its guarantee. Kafka Connect has no such field.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    note: String,
 }
 
 /// The state and worker of a connector or task.
@@ -71,16 +76,18 @@ struct WorkerState {
 }
 
 impl ConnectorInfo {
-    pub(super) fn of(snapshot: &ClusterSnapshot, connector: &Connector) -> Self {
+    pub(super) fn of(snapshot: &ClusterSnapshot, connector: &Connector, caller: &Caller) -> Self {
         let ConnectorStateInfo { tasks, kind, .. } = ConnectorStateInfo::of(snapshot, connector);
         let tasks = tasks.into_iter().map(|task| TaskId { connector: connector.name.clone(), task: task.id });
-        Self { name: connector.name.clone(), config: config(connector), tasks: tasks.collect(), kind }
+        Self { name: connector.name.clone(), config: config(connector, caller), tasks: tasks.collect(), kind }
     }
 }
 
 /// Returns the submitted configuration plus `name`, as Connect does, and the class, which a `PUT` requires.
-pub(super) fn config(connector: &Connector) -> Config {
-    let mut config = echoed_config(&connector.config);
+/// Only a caller who could send a URL elsewhere by changing the connector sees all of its harmless-looking query.
+pub(super) fn config(connector: &Connector, caller: &Caller) -> Config {
+    let shown = if caller.principal.role >= AccessRole::Operate { echoed_config } else { redacted_config };
+    let mut config = shown(&connector.config);
     config.insert("name".to_owned(), connector.name.clone());
     config.entry(CONNECTOR_CLASS.to_owned()).or_insert_with(|| CONNECTOR_CLASSES[0].to_owned());
     config
@@ -123,7 +130,7 @@ impl TaskState {
     fn of(snapshot: &ClusterSnapshot, task: &TaskCondition<'_>) -> Self {
         let state = if task.is_waiting() { RESTARTING } else { connector_state(task.state) };
         let trace = if state == RUNNING { String::new() } else { task.message.clone() };
-        Self { id: task.index, part: part(snapshot, state, task.node, trace) }
+        Self { id: task.index, part: part(snapshot, state, task.node, trace), note: task.note.clone() }
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -162,12 +169,14 @@ fn tasks(snapshot: &ClusterSnapshot, connector: &Connector, condition: &Conditio
         return condition.tasks.iter().map(|task| TaskState::of(snapshot, task)).collect();
     }
     // Connect reports a task as RUNNING from the start, and strict clients reject any other state for that.
-    let is_tried_again = condition.state == ConnectorState::Starting && !condition.is_starting_cleanly();
-    let state = if is_tried_again { RESTARTING } else { connector_state(condition.state) };
+    let state = if condition.is_waiting() { RESTARTING } else { connector_state(condition.state) };
     // Without a leader's reports, RUNNING alone would hide that the stream is at risk.
     let why = if state == RUNNING && snapshot.has_leader_view() { String::new() } else { condition.message() };
-    let mut tasks =
-        vec![TaskState { id: 0, part: part(snapshot, state, condition.assignment().map(|now| now.owner), why) }];
+    let mut tasks = vec![TaskState {
+        id: 0,
+        part: part(snapshot, state, condition.assignment().map(|now| now.owner), why),
+        note: String::new(),
+    }];
     let asks_for_two =
         connector.config.get(TASKS_MAX).and_then(|max| max.trim().parse().ok()).is_some_and(|max: u32| max > 1);
     if asks_for_two && condition.redundancy == Redundancy::Dual {
@@ -181,7 +190,7 @@ fn tasks(snapshot: &ClusterSnapshot, connector: &Connector, condition: &Conditio
         };
         let trace = condition.standby().and_then(|standby| standby.failed.clone()).unwrap_or_default();
         let standby = condition.assignment().and_then(|now| now.standby);
-        tasks.push(TaskState { id: 1, part: part(snapshot, state, standby, trace) });
+        tasks.push(TaskState { id: 1, part: part(snapshot, state, standby, trace), note: String::new() });
     }
     tasks
 }

@@ -138,6 +138,7 @@ fn status(condition: &Condition<'_>) -> admin::ConnectorStatus {
         faults_covered: condition.faults_covered,
         tasks: condition.tasks.iter().map(task).collect(),
         lag: TaskTotals::of(&condition.tasks).lag,
+        waiting: condition.is_waiting(),
     }
 }
 
@@ -157,6 +158,7 @@ fn task(task: &TaskCondition<'_>) -> admin::Task {
         dead_letters: report.dead_letters,
         lag: report.lag,
         last_commit_time: timestamp(report.last_commit_ms),
+        waiting_since: task.waiting_since_ms().and_then(timestamp),
     }
 }
 

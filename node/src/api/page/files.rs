@@ -22,6 +22,11 @@ const FILES: &[(&str, &str, &[u8])] = &[
     ("charts.js", SCRIPT, include_bytes!("../../../page/charts.js")),
     ("plot.js", SCRIPT, include_bytes!("../../../page/plot.js")),
     ("dialogs.js", SCRIPT, include_bytes!("../../../page/dialogs.js")),
+    ("dialog.js", SCRIPT, include_bytes!("../../../page/dialog.js")),
+    ("create.js", SCRIPT, include_bytes!("../../../page/create.js")),
+    ("edit.js", SCRIPT, include_bytes!("../../../page/edit.js")),
+    ("records.js", SCRIPT, include_bytes!("../../../page/records.js")),
+    ("tasks.js", SCRIPT, include_bytes!("../../../page/tasks.js")),
 ];
 
 /// Returns the media type and content of a file. The empty path is `index.html`.

@@ -3,7 +3,9 @@
 //! Connect REST API on the same listener. docs/status-page.md is the user guide.
 
 mod coverage;
+mod edit;
 mod files;
+mod records;
 mod responses;
 mod streams;
 mod takeovers;
@@ -12,6 +14,7 @@ use std::time::Duration;
 
 use axum::{
     Json,
+    body::Body,
     extract::Query,
     http::{HeaderName, HeaderValue, Method, StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
@@ -75,6 +78,9 @@ enum PageResource {
     Stream(String),
     Coverage(String),
     Events,
+    Records(String),
+    DeadLetters(String),
+    Config(String),
     Failover(String),
     Drain(String),
     Undrain(String),
@@ -89,6 +95,9 @@ impl PageResource {
             ["events"] => Self::Events,
             ["streams", name] => Self::Stream((*name).to_owned()),
             ["streams", name, "coverage"] => Self::Coverage((*name).to_owned()),
+            ["streams", name, "records"] => Self::Records((*name).to_owned()),
+            ["streams", name, "dead-letters"] => Self::DeadLetters((*name).to_owned()),
+            ["streams", name, "config"] => Self::Config((*name).to_owned()),
             ["streams", name, "failover"] => Self::Failover((*name).to_owned()),
             ["nodes", name, "drain"] => Self::Drain((*name).to_owned()),
             ["nodes", name, "undrain"] => Self::Undrain((*name).to_owned()),
@@ -103,6 +112,8 @@ impl PageResource {
             Self::Events => "/twinfeed.admin.v1.ClusterService/StreamEvents",
             Self::Stream(_) => "/twinfeed.admin.v1.ConnectorService/GetConnector",
             Self::Coverage(_) => "/twinfeed.admin.v1.CoverageService/GetCoverage",
+            Self::Records(_) | Self::DeadLetters(_) => "/twinfeed.admin.v1.ConnectorService/TapConnector",
+            Self::Config(_) => "/twinfeed.admin.v1.ConnectorService/UpdateConnector",
             Self::Failover(_) => "/twinfeed.admin.v1.ConnectorService/FailoverConnector",
             Self::Drain(_) => "/twinfeed.admin.v1.ClusterService/DrainNode",
             Self::Undrain(_) => "/twinfeed.admin.v1.ClusterService/UndrainNode",
@@ -111,8 +122,13 @@ impl PageResource {
 
     fn method(&self) -> Method {
         match self {
-            Self::Status | Self::Events | Self::Stream(_) | Self::Coverage(_) => Method::GET,
-            Self::Failover(_) | Self::Drain(_) | Self::Undrain(_) => Method::POST,
+            Self::Status
+            | Self::Events
+            | Self::Stream(_)
+            | Self::Coverage(_)
+            | Self::Records(_)
+            | Self::DeadLetters(_) => Method::GET,
+            Self::Config(_) | Self::Failover(_) | Self::Drain(_) | Self::Undrain(_) => Method::POST,
         }
     }
 }
@@ -122,17 +138,17 @@ impl StatusPage {
         Self { admin, guard }
     }
 
-    pub(super) async fn respond(&self, request: &Parts, peer: &ConnectionPeer) -> Response {
+    pub(super) async fn respond(&self, request: &Parts, body: Body, peer: &ConnectionPeer) -> Response {
         let path = request.uri.path();
         let mut response = match path.strip_prefix("/ui/api/") {
-            Some(resource) => self.answer(resource, request, peer).await,
+            Some(resource) => self.answer(resource, request, body, peer).await,
             None => file(path, &request.method),
         };
         response.headers_mut().extend(HEADERS);
         response
     }
 
-    async fn answer(&self, path: &str, request: &Parts, peer: &ConnectionPeer) -> Response {
+    async fn answer(&self, path: &str, request: &Parts, body: Body, peer: &ConnectionPeer) -> Response {
         let Some(resource) = PageResource::find(path) else {
             return refusal(StatusCode::NOT_FOUND, "no such resource");
         };
@@ -146,7 +162,7 @@ impl StatusPage {
             Err((status, message)) => return refusal(status, &message),
         };
         let caller = visit.caller.as_ref().expect("every endpoint of the page requires a role");
-        match self.admitted(resource, caller, request).await {
+        match self.admitted(resource, caller, request, body).await {
             Ok(mut response) => {
                 visit.end(CallOutcome::Done);
                 visit.mark_if_stale(response.headers_mut());
@@ -157,12 +173,12 @@ impl StatusPage {
                 let why = error.to_string();
                 let is_denied = matches!(error, Error::Denied(_));
                 visit.end(if is_denied { CallOutcome::Denied(&why) } else { CallOutcome::Refused(&why) });
-                refusal(status_of(&error), &why)
+                refusal(status_of(&error), &with_field_errors(&error))
             }
         }
     }
 
-    async fn admitted(&self, resource: PageResource, caller: &Caller, request: &Parts) -> Answer {
+    async fn admitted(&self, resource: PageResource, caller: &Caller, request: &Parts, body: Body) -> Answer {
         let deadline = Instant::now() + MOVE_WAIT;
         Ok(match resource {
             PageResource::Status => {
@@ -184,12 +200,20 @@ impl StatusPage {
                 ok(&json!({"periods": periods.iter().map(TimelinePeriod::of).collect::<Vec<_>>()}))
             }
             PageResource::Events => {
-                let EventsQuery { connector } = query(request)?;
+                let EventsQuery { connector, search } = query(request)?;
                 let wanted = EventQuery { last: EVENTS_READ, follow: false, connector, audit: false };
                 let events: Vec<_> = self.admin.read_events(caller, wanted)?.collect().await;
-                let shown: Vec<_> = events.iter().rev().take(EVENTS_SHOWN).map(Event::of).collect();
+                let search = search.trim().to_lowercase();
+                let matching = events.iter().rev().map(Event::of).filter(|event| event.contains(&search));
+                let shown: Vec<_> = matching.take(EVENTS_SHOWN).collect();
                 ok(&json!({"events": shown, "takeovers": takeovers::latest(&events)}))
             }
+            PageResource::Records(ref name) | PageResource::DeadLetters(ref name) => {
+                let found =
+                    self.admin.recent_records(caller, name, matches!(resource, PageResource::DeadLetters(_))).await?;
+                ok(&json!({"records": found.iter().map(records::Record::of).collect::<Vec<_>>()}))
+            }
+            PageResource::Config(name) => ok(&edit::update(&self.admin, caller, &name, body).await?),
             PageResource::Failover(name) => {
                 let moved = self.admin.failover(caller, (&name, ""), "", deadline).await?;
                 let (from, to, also_moved) = (moved.from_node, moved.to_node, moved.also_moved.len());
@@ -215,6 +239,8 @@ impl StatusPage {
 #[serde(default)]
 struct EventsQuery {
     connector: String,
+    /// Part of the kind, node, connector or message. Case-insensitive.
+    search: String,
 }
 
 /// The length of the requested timeline, which ends now.
@@ -252,6 +278,17 @@ fn refusal(status: StatusCode, message: &str) -> Response {
     // Not Basic: the browser would show its own password prompt and remember the password.
     let challenge = (status == StatusCode::UNAUTHORIZED).then_some([(header::WWW_AUTHENTICATE, "Bearer")]);
     (status, challenge, Json(json!({"message": message}))).into_response()
+}
+
+/// Returns the error's text, followed by a line for each invalid key of a configuration.
+fn with_field_errors(error: &Error) -> String {
+    let mut text = error.to_string();
+    if let Error::Invalid { fields, .. } = error {
+        for field in fields.iter().filter(|field| field.key.starts_with("config")) {
+            text.extend(["\n", &field.message, if field.hint.is_empty() { "" } else { "; " }, &field.hint]);
+        }
+    }
+    text
 }
 
 fn status_of(error: &Error) -> StatusCode {

@@ -9,7 +9,7 @@ use crate::{
     access::Principal,
     clock::wall_ms,
     health::{self, ClusterSnapshot, Condition, NodeState, TaskCondition, TaskTotals},
-    model::{self, connector::Redundancy, report::WriterReport},
+    model::{self, classes::class_of, connector::Redundancy, report::WriterReport, spec_keys::CONNECTOR_CLASSES},
 };
 
 /// The header of every page: the responding node, its cluster and the caller.
@@ -64,7 +64,12 @@ struct Member {
 #[derive(Debug, Serialize)]
 pub(super) struct Stream {
     name: String,
+    /// Without its package and `Connector`, such as `JdbcSink`.
+    class: &'static str,
+    etag: String,
     state: String,
+    /// The state is `starting` because of an error.
+    is_waiting: bool,
     message: String,
     note: String,
     topic: String,
@@ -98,6 +103,7 @@ pub(super) struct Stream {
 struct Task {
     index: u32,
     state: String,
+    is_waiting: bool,
     /// What is wrong, or else its note.
     message: String,
     node: String,
@@ -113,6 +119,7 @@ impl Task {
         Self {
             index: task.index,
             state: task.state.as_str().to_ascii_lowercase(),
+            is_waiting: task.is_waiting(),
             message: if task.message.is_empty() { task.note.clone() } else { task.message.clone() },
             node: task.node_name.clone(),
             committed: task.report.map(|report| report.records_committed),
@@ -215,9 +222,13 @@ impl Stream {
             }
         };
         let ([owner, standby, reserve], (committed, rate)) = (condition.node_names(), condition.throughput());
+        let class = class_of(&connector.config).map_or(CONNECTOR_CLASSES[0], |class| class.name());
         Self {
             name: connector.name.clone(),
+            class: class.rsplit('.').next().unwrap_or(class).trim_end_matches("Connector"),
+            etag: connector.revision.to_string(),
             state: condition.state.as_str().to_ascii_lowercase(),
+            is_waiting: condition.is_waiting(),
             message: condition.message(),
             note: condition.note(),
             topic: condition.topic(),
@@ -253,6 +264,11 @@ impl Stream {
 }
 
 impl<'a> Event<'a> {
+    /// `search` is in lower case.
+    pub(super) fn contains(&self, search: &str) -> bool {
+        [self.kind, self.node, self.connector, self.message].iter().any(|text| text.to_lowercase().contains(search))
+    }
+
     pub(super) fn of(event: &'a model::event::Event) -> Self {
         let model::event::Event { at_ms, kind, node, connector, message, attributes, .. } = event;
         Self { at_ms: *at_ms, kind, node, connector, message, attributes }

@@ -25,6 +25,9 @@ pub(super) struct StreamsQuery {
     reverse: bool,
     /// Zero-based.
     page: usize,
+    /// Whether file and database connectors are listed in `tasks` instead of `streams`.
+    tasks_apart: bool,
+    task_page: usize,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -66,12 +69,33 @@ pub(super) struct Overview {
     found: usize,
     page: usize,
     pages: usize,
+    tasks: Page,
+}
+
+/// One page of a list.
+#[derive(Debug, Serialize)]
+struct Page {
+    rows: Vec<Stream>,
+    found: usize,
+    page: usize,
+    pages: usize,
+}
+
+impl Page {
+    fn of(all: &[StreamRow<'_>], wanted: usize) -> Self {
+        let pages = all.len().div_ceil(PAGE_ROWS).max(1);
+        let page = wanted.min(pages - 1);
+        let rows = all.iter().skip(page * PAGE_ROWS).take(PAGE_ROWS).map(|row| Stream::of(&row.condition)).collect();
+        Self { rows, found: all.len(), page, pages }
+    }
 }
 
 /// Totals over all streams that the caller may see.
 #[derive(Debug, Default, Serialize)]
 struct Totals {
     streams: usize,
+    /// Those of them that are file or database connectors.
+    tasks: usize,
     troubled: usize,
     rate: f64,
     waiting: u64,
@@ -130,11 +154,12 @@ impl StreamRow<'_> {
         is_shown
             && (search.is_empty()
                 || has(&self.condition.connector.name)
-                || self.condition.connector.config.topic().is_some_and(|topic| has(topic))
+                || has(&self.condition.topic())
                 || self
                     .condition
                     .nodes()
                     .into_iter()
+                    .chain(self.condition.tasks.iter().map(|task| task.node))
                     .flatten()
                     .any(|id| snapshot.node_name(id).to_lowercase() == search))
     }
@@ -161,17 +186,18 @@ impl Overview {
         if wanted.reverse {
             streams.reverse();
         }
-        let (found, pages) = (streams.len(), streams.len().div_ceil(PAGE_ROWS).max(1));
-        let page = wanted.page.min(pages - 1);
-        let row = |stream: &StreamRow<'_>| Stream::of(&stream.condition);
-        let streams = streams.iter().skip(page * PAGE_ROWS).take(PAGE_ROWS).map(row).collect();
-        Self { head, problems: cluster_problems(snapshot), totals, streams, found, page, pages }
+        let (tasks, streams): (Vec<_>, Vec<_>) =
+            streams.into_iter().partition(|row| wanted.tasks_apart && !row.condition.tasks.is_empty());
+        let (Page { rows: streams, found, page, pages }, tasks) =
+            (Page::of(&streams, wanted.page), Page::of(&tasks, wanted.task_page));
+        Self { head, problems: cluster_problems(snapshot), totals, streams, found, page, pages, tasks }
     }
 }
 
 fn totals(streams: &[StreamRow<'_>]) -> Totals {
     let mut totals = Totals { streams: streams.len(), ..Totals::default() };
     for stream in streams {
+        totals.tasks += usize::from(!stream.condition.tasks.is_empty());
         totals.troubled += usize::from(stream.is_troubled);
         totals.rate += stream.condition.throughput().1;
         totals.waiting += stream.condition.owner().map_or(0, |owner| owner.unacked_records);

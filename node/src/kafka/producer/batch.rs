@@ -61,7 +61,10 @@ pub(super) fn has_key(record: &OutRecord) -> bool {
 pub(super) fn refused_record(record: &OutRecord, topic: &str, why: String) -> Error {
     let (sequence, bytes) = (record.sequence, record.bytes());
     Error::Rejected {
-        what: format!("Kafka refuses record {sequence} of epoch {} ({bytes} bytes) for topic {topic}", record.epoch),
+        what: format!(
+            "Kafka refuses a record of {bytes} bytes for topic {topic} (epoch={} sequence={sequence})",
+            record.epoch
+        ),
         why,
         record: Some((record.stream, sequence)),
     }

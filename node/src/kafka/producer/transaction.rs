@@ -45,7 +45,8 @@ impl Transaction<'_> {
         self.producer.abort_transaction(within).map_err(|e| error::before_commit(&e))?;
         // As with a commit: the late copy of a slow abort would abort a later transaction.
         if self.tuning.may_hide_retry(aborting.elapsed()) {
-            return Err(Error::Aborted { why: "an abort was so slow that it may have been sent twice".to_owned() });
+            let why = "Kafka was slow to abort a transaction, so the producer is replaced as a precaution";
+            return Err(Error::Aborted { why: why.to_owned() });
         }
         Ok(())
     }

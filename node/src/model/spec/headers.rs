@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::ConfigReader;
-use crate::model::{secret::Secret, sensitive::sensitive, spec_keys as keys};
+use crate::model::{secret::Secret, spec_keys as keys};
 
 /// Maximum number of headers in the upgrade request. Servers accept about a hundred.
 const HEADERS_MAX: usize = 64;
@@ -77,9 +77,6 @@ impl ConfigReader<'_> {
             let message = format!("The value of header {name} contains characters that are not allowed in a header");
             self.error(key, message, "");
         } else {
-            if sensitive(name) {
-                self.warn_if_raw(key, &value);
-            }
             headers.push((name.to_owned(), value));
         }
     }

@@ -25,11 +25,8 @@ impl ConfigReader<'_> {
     /// `has_protocol_header` means that the other headers already include the subprotocols.
     pub(super) fn login(&mut self, has_protocol_header: bool) -> LoginSpec {
         let mut token = self.present(AUTH_TOKEN).map(Secret::new);
-        if let Some(token) = &token {
-            if http::HeaderValue::from_str(&token.with_references_as("x")).is_err() {
-                self.error(AUTH_TOKEN, "The token contains characters that are not allowed in a header", "");
-            }
-            self.warn_if_raw(AUTH_TOKEN, token);
+        if token.as_ref().is_some_and(|token| http::HeaderValue::from_str(&token.with_references_as("x")).is_err()) {
+            self.error(AUTH_TOKEN, "The token contains characters that are not allowed in a header", "");
         }
         let basic = self.basic();
         if token.is_some() && basic.is_some() {
@@ -67,9 +64,7 @@ impl ConfigReader<'_> {
     fn basic(&mut self) -> Option<(Secret, Secret)> {
         let user = self.present(keys::AUTH_USER).map(Secret::new);
         let password = self.present(keys::AUTH_PASSWORD).map(Secret::new);
-        if let Some(password) = &password {
-            self.warn_if_raw(keys::AUTH_PASSWORD, password);
-        }
+
         let Some(user) = user else {
             if password.is_some() {
                 self.lacks(keys::AUTH_PASSWORD, keys::AUTH_USER);

@@ -47,9 +47,7 @@ impl ConfigReader<'_> {
                 self.error(key, format!("This key is required when {} is set", keys::OAUTH2_TOKEN_URL), "set it");
             }
         }
-        if let Some(secret) = &client_secret {
-            self.warn_if_raw(keys::OAUTH2_CLIENT_SECRET, secret);
-        }
+
         let is_secret_in_body = self.text(keys::OAUTH2_CLIENT_AUTH).as_deref() == Some("client_secret_post");
         let scope = self.present(keys::OAUTH2_SCOPE).map(Secret::new);
         let (parameters, token_url) = (self.token_parameters(), self.token_url(&token_url));

@@ -151,10 +151,7 @@ impl RegistryKeys<'_, '_> {
     }
 
     fn secret(&mut self, name: &str) -> Option<Secret> {
-        let (key, value) = self.required(name)?;
-        let secret = Secret::new(value);
-        self.reader.warn_if_raw(&key, &secret);
-        Some(secret)
+        self.required(name).map(|(_, value)| Secret::new(value))
     }
 
     fn choice(&mut self, name: &str, choices: &[&'static str]) -> Option<&'static str> {

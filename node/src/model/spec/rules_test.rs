@@ -85,7 +85,7 @@ fn a_rule_that_cannot_work_is_refused_with_its_key() {
 fn the_secrets_of_variables_are_hidden_and_their_references_are_shown() {
     let shown = config(
         "~vars.token.type=http\n~vars.token.url=https://h/t?a=${var:s}\n~vars.token.pointer=/token\n~vars.s.key=${env:K}\n\
-         ~vars.s.message=${time:s}GET/verify\nwebsocket.url=${var:token/endpoint}?t=${var:token}\nwebsocket.auth.token=${var:token}",
+         ~vars.s.message=${time:s}${env:P}\nwebsocket.url=${var:token/endpoint}?t=${var:token}\nwebsocket.auth.token=${var:token}",
     );
     assert_eq!(redacted_config(&shown), shown);
     let hidden = config(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use twinfeed_connectors::{Class, Connector, Direction, KeyKind, KeyReader};
+use twinfeed_connectors::{Class, Connector, Direction, KeyReader};
 use twinfeed_transform::{Chain, ChainKind, JavaRegex, is_key};
 
 use super::{
@@ -100,6 +100,7 @@ impl TaskSpec {
         let mut reader = ConfigReader { config, errors: Vec::new(), warnings: Vec::new() };
         reader.check_name(name);
         reader.check_task_keys(class);
+        reader.warn_of_raw_secrets();
         let has_reference = |value: &str| Secret::new(value).with_references_as("") != value;
         let unresolved = config.iter().filter(|(key, value)| has_reference(value) && !resolved.contains_key(*key));
         let unresolved: Vec<&str> = unresolved.map(|(key, _)| key.as_str()).collect();
@@ -203,7 +204,7 @@ fn error_policy(keys: &mut KeyReader<'_>, read: &TopicSelection) -> ErrorPolicy 
 }
 
 impl ConfigReader<'_> {
-    /// Reports unknown keys, references that would not be resolved, and secrets that are stored as they are.
+    /// Reports unknown keys, and references that would not be resolved.
     fn check_task_keys(&mut self, class: &'static Class) {
         let config = self.config;
         let mut prefixes = vec![keys::PRODUCER_OVERRIDE_PREFIX, keys::TOPIC_CREATION_PREFIX];
@@ -221,8 +222,6 @@ impl ConfigReader<'_> {
             } else if is_resolved(key) {
                 if let Some(why) = secret.bad_reference() {
                     self.error(key, format!("Invalid value for configuration {key}: {why}"), PROVIDERS_HINT);
-                } else if definition.is_some_and(|it| it.kind == KeyKind::Password) && !value.is_empty() {
-                    self.warn_if_raw(key, &secret);
                 }
             } else if !allows_references(key) && secret.with_references_as("") != *value {
                 let message =

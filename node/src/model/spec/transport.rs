@@ -20,9 +20,7 @@ pub struct TransportSpec {
 impl ConfigReader<'_> {
     pub(super) fn transport(&mut self) -> TransportSpec {
         let client_pem = self.present(keys::CLIENT_PEM).map(Secret::new);
-        if let Some(pem) = &client_pem {
-            self.warn_if_raw(keys::CLIENT_PEM, pem);
-        }
+
         let redirects_max = u32::try_from(self.number(keys::REDIRECTS_MAX)).unwrap_or(0);
         TransportSpec { proxy: self.proxy(), redirects_max, client_pem }
     }
@@ -55,10 +53,6 @@ impl ConfigReader<'_> {
                 "Not the http:// URL of a proxy",
                 "for example http://proxy.example.org:3128",
             );
-        }
-        let authority = text.split(['/', '?', '#']).nth(2).unwrap_or_default();
-        if let Some((user_info, _)) = authority.rsplit_once('@') {
-            self.warn_if_raw(key, &Secret::new(user_info));
         }
         parsed
     }

@@ -231,7 +231,7 @@ impl<'c> VariableReader<'_, 'c> {
 
     fn key(&mut self) -> Option<SigningKey> {
         let (encoding, text) = (self.choice("key.encoding", &INPUT_ENCODINGS), self.required("key")?.trim());
-        self.reader.warn_if_raw(&format!("{}key", self.prefix), &Secret::new(text));
+
         Some(SigningKey { text: template(text)?, encoding: encoding? })
     }
 

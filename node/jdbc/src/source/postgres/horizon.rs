@@ -94,7 +94,7 @@ fn holder(row: &Row, plan: &Plan) -> Result<Holder, DbError> {
         Some(process) => {
             let since = match start.and_then(|start| jiff::Timestamp::from_second(start / SECOND).ok()) {
                 Some(start) => format!("since {start}"),
-                None => "its start is hidden without pg_read_all_stats".to_owned(),
+                None => "its start time is visible only to a user with pg_read_all_stats".to_owned(),
             };
             let (user, application) = (text(3)?, text(4)?);
             format!("the open transaction of process {process} (user {user}, application {application:?}, {since})")
