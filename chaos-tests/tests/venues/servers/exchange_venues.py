@@ -37,19 +37,28 @@ def parsed(record):
 
 
 def subscribe_in_batches(connection, message):
-    """Sends `message(numbers)` for the events of each interval. The interval differs between connections."""
+    """Sends `message(numbers)` for batches whose size differs between connections.
+
+    They are counted, because on a starved machine the timers of two connections would fire together.
+    """
     waiting = []
+
+    async def send():
+        batch = waiting.copy()
+        waiting.clear()
+        await connection.send(message(batch))
 
     async def collect(n):
         waiting.append(n)
+        if len(waiting) >= 2 + connection.number % 3:
+            await send()
 
     async def flush():
         while True:
-            await asyncio.sleep(0.07 + 0.03 * (connection.number % 5))
-            batch = waiting.copy()
-            waiting.clear()
-            if batch:
-                await connection.send(message(batch))
+            before = waiting.copy()
+            await asyncio.sleep(0.25)
+            if waiting and waiting == before:
+                await send()
 
     connection.subscribe(collect)
     connection.start(flush())
