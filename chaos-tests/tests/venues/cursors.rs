@@ -14,7 +14,8 @@ fn running(keys: &[(&str, &str)]) -> (Cluster, Venues) {
     let mut config = venues.recipe(NAME);
     config.extend(keys.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
     venues.create(NAME, config);
-    wait_for("a subscriber", STEP_MAX, || (!venues.control(NAME, "state").subscribed.is_empty()).then_some(()))
+    // The stream begins with its primary connection, which may be the second to subscribe.
+    wait_for("two subscribers", STEP_MAX, || (venues.control(NAME, "state").subscribed.len() == 2).then_some(()))
         .unwrap();
     venues.control(NAME, "start");
     venues.wait_redundant(NAME, &[]);
