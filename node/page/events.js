@@ -25,6 +25,7 @@ export class Events {
 
   /** `heard` moves with every event that the node hears of; it begins anew with the node. */
   async follow(heard, node, stream = "") {
+    if (this.#stream !== stream) this.#filter.value = "";
     const search = this.#filter.value;
     const now = `${node} ${heard} ${search}`;
     if (this.#heard === now && this.#stream === stream) return;
