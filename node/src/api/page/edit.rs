@@ -16,7 +16,7 @@ const BODY_BYTES_MAX: usize = 4 << 20;
 #[serde(deny_unknown_fields)]
 struct Edit {
     config: Config,
-    /// The revision that was edited, so that a change by somebody else is not overwritten.
+    /// The revision that was edited, so that another client's change is not overwritten.
     etag: String,
     is_dry_run: bool,
 }
