@@ -46,8 +46,9 @@ const CI: [&str; 21] = [
     "sequence-reset",
 ];
 
-/// A rate that a debug build sustains on two cores shared with everything else.
-const RATE: u64 = 2_000;
+/// Messages per second. Three clusters of a debug build share two cores, so the rate leaves room for a machine that is half as fast.
+/// A stream that cannot keep up never becomes redundant again after a fault.
+const RATE: u64 = 500;
 
 /// Locked for writing by a scenario that needs the whole machine.
 static MACHINE: RwLock<()> = RwLock::new(());
