@@ -311,7 +311,7 @@ fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
     let many: Vec<_> = (OTHERS.len()..1_000).map(|n| (format!("many-{n}"), feed.connector("many"))).collect();
     watch.cluster.admin.create_all(&many, TargetState::Running)?;
     watch.cluster.wait_all_redundant(1_000, RECOVERY_MAX)?;
-    let _database = watch.create_sinks(100)?;
+
     let mut took = Vec::new();
     for node in ["n1", "n2", "n3"] {
         watch.browser.open("about:blank")?;
@@ -322,11 +322,9 @@ fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
         took.push(asked.elapsed());
     }
     println!("a thousand streams are shown after {took:.0?}");
-    watch.browser.wait("document.querySelectorAll('.tasks tbody tr').length === 50")?;
-    watch.check_accessibility("a thousand streams and a hundred tasks", &[DESK, PHONE])?;
+    watch.check_accessibility("a thousand streams", &[DESK, PHONE])?;
     watch.browser.fill("Search by name, topic or node", "many-999")?;
     watch.browser.wait("document.querySelectorAll('.streams tbody tr').length === 1")?;
-    watch.browser.read("No matching connectors.")?;
     ensure!(took.iter().all(|took| *took <= Duration::from_secs(1)), "{took:?}");
     Ok(())
 }
@@ -335,8 +333,10 @@ fn main() -> ExitCode {
     let missing = || browser::installed().is_none().then(|| MissingRequirement::Tool("Chromium".to_owned()));
     let name = "a_user_operates_a_cluster_with_only_the_page";
     let trial = Tier::Full.trial(name, missing, a_user_operates_a_cluster_with_only_the_page);
+    let name = "a_user_finds_and_operates_connectors_among_a_thousand_streams_and_a_hundred_tasks";
+    let crowded = Tier::Full.trial(name, missing, || PageFixture::begin()?.operates_among_many());
     let measurement = Trial::test("a_thousand_streams_are_shown_within_a_second", || {
         a_thousand_streams_are_shown_within_a_second().map_err(|error| format!("{error:#}").into())
     });
-    libtest_mimic::run(&Arguments::from_args(), vec![trial, measurement.with_ignored_flag(true)]).exit_code()
+    libtest_mimic::run(&Arguments::from_args(), vec![trial, crowded, measurement.with_ignored_flag(true)]).exit_code()
 }

@@ -2,10 +2,11 @@
 
 use anyhow::{Result, ensure};
 use serde_json::json;
+use twinfeed_chaos::{broker::Broker, harness::create_topic};
 use twinfeed_proto::admin::TargetState;
 use twinfeed_test_databases::{Database, Postgres};
 
-use super::{DESK, PHONE, PageFixture};
+use super::{DESK, OTHERS, PHONE, PageFixture};
 
 const SINK: &str = "funding-db";
 /// Markup in a value, which must stay text.
@@ -31,6 +32,26 @@ impl PageFixture {
         ensure!(self.cluster.admin.connector(SINK).is_err(), "the sink still exists");
         // The browser logs the refused edit, and may ask for the sink once more after its deletion.
         self.expect_only_errors("responded with a status of 40")
+    }
+
+    /// The further streams are paused, because a thousand running ones leave no processor for the browser on two cores.
+    pub(super) fn operates_among_many(&mut self) -> Result<()> {
+        let stream = |number| (format!("many-{number}"), self.feeds[1].connector("many"));
+        let streams: Vec<_> = (OTHERS.len()..1_000).map(stream).collect();
+        self.cluster.admin.create_all(&streams, TargetState::Paused)?;
+        let _database = self.create_sinks(100)?;
+        self.visit("n2")?;
+        self.browser.read("1,100")?;
+        for table in ["streams", "tasks"] {
+            self.browser.wait(&format!("document.querySelectorAll('.{table} tbody tr').length === 50"))?;
+        }
+        self.check_accessibility("a thousand streams and a hundred tasks", &[DESK, PHONE])?;
+        self.browser.fill("Search by name, topic or node", "sink-99")?;
+        self.browser.wait("document.querySelectorAll('.tasks tbody tr').length === 1")?;
+        self.check_accessibility("one task of a hundred", &[DESK, PHONE])?;
+        self.browser.fill("Search by name, topic or node", "fund")?;
+        self.browser.press("funding")?;
+        self.operates_a_sink()
     }
 
     fn creates_the_sink(&mut self, database: &Database) -> Result<()> {
@@ -125,7 +146,8 @@ impl PageFixture {
     }
 
     /// Creates sinks that each write a topic to a table of their own. They run while the returned server does.
-    pub(super) fn create_sinks(&self, count: usize) -> Result<Postgres> {
+    fn create_sinks(&self, count: usize) -> Result<Postgres> {
+        create_topic(Broker::shared().bootstrap(), "idle", &[])?;
         let server = Postgres::start_with("max_connections = 300");
         let database = server.create_database();
         let sink = |number: usize| {
@@ -135,7 +157,7 @@ impl PageFixture {
                 ("connection.url", &database.jdbc_url()),
                 ("connection.user", database.user()),
                 ("connection.password", database.password()),
-                ("topics", "funding"),
+                ("topics", "idle"),
                 ("table.name.format", &format!("t{number}")),
             ];
             (format!("sink-{number}"), config.map(|(key, value)| (key, value.to_owned())).to_vec())
