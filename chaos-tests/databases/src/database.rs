@@ -61,14 +61,22 @@ impl Database {
         command.args(["-X", "-q", "-A", "-t", "-w", "-v", "ON_ERROR_STOP=1", "-h", "127.0.0.1", "-U", USER]);
         command.args(["-p", &self.port.to_string(), "-d", &self.name]);
         command.env("PGPASSWORD", PASSWORD).env("PGSSLMODE", "disable").env("PGCLIENTENCODING", "UTF8");
+        command.env("PGTZ", "UTC");
         command
     }
 
     /// Returns MariaDB's client, logged in without TLS. It prints only rows, unescaped, and stops at the first error.
     pub fn mariadb(&self) -> Command {
         assert_eq!(self.kind, Kind::MariaDb, "this client needs a MariaDB database");
-        let mut command = Command::new("mariadb");
-        command.args(["--no-defaults", "--batch", "--raw", "--unbuffered", "--skip-column-names", "--skip-ssl"]);
+        let mysql = crate::mariadb::mysql_program("mysql");
+        let mut command = Command::new(mysql.as_deref().unwrap_or(Path::new("mariadb")));
+        command.args(["--no-defaults", "--batch", "--raw", "--unbuffered", "--skip-column-names"]);
+        if mysql.is_some() {
+            command.args(["--ssl-mode=DISABLED", "--get-server-public-key"]);
+        } else {
+            command.arg("--skip-ssl");
+        }
+        command.arg("--init-command=SET time_zone = '+00:00'");
         command.args(["--default-character-set=utf8mb4", "--protocol=tcp", "-h", "127.0.0.1", "-u", USER]);
         command.args(["-P", &self.port.to_string(), &self.name]).env("MYSQL_PWD", PASSWORD);
         command

@@ -1,6 +1,6 @@
-//! A MariaDB server.
+//! A MariaDB server, or MySQL in its place.
 
-use std::{ops::Deref, process::Command};
+use std::{ops::Deref, path::PathBuf, process::Command};
 
 use rustix::process::Signal;
 
@@ -12,6 +12,7 @@ use crate::{
 };
 
 const PRODUCT: Product = Product { command, ready: "ready for connections", stop: Signal::TERM, end: Signal::KILL };
+static MYSQL: Product = Product { command: mysql_command, ..PRODUCT };
 static WITHOUT_TLS: Product = Product { command: command_without_tls, ..PRODUCT };
 
 /// Small files make the start quick. The log is written at each commit but not synced, which survives a crash of the process.
@@ -28,21 +29,32 @@ pub struct MariaDb(Server);
 
 impl MariaDb {
     pub fn start() -> Self {
-        Self::start_as(&PRODUCT)
+        Self::start_as(&PRODUCT, Workspace::create(PRODUCT.end))
     }
 
     /// Starts a server that does not offer TLS.
     pub fn start_without_tls() -> Self {
-        Self::start_as(&WITHOUT_TLS)
+        Self::start_as(&WITHOUT_TLS, Workspace::create(PRODUCT.end))
     }
 
-    fn start_as(product: &'static Product) -> Self {
-        let workspace = Workspace::create(product.end);
+    /// Starts a server whose time zone is given in the POSIX form, such as `EST5`.
+    pub fn start_in_zone(zone: &str) -> Self {
+        let mut workspace = Workspace::create(PRODUCT.end);
+        zone.clone_into(&mut workspace.zone);
+        Self::start_as(&PRODUCT, workspace)
+    }
+
+    fn start_as(product: &'static Product, workspace: Workspace) -> Self {
+        let user = format!("CREATE USER IF NOT EXISTS {USER}@'%' IDENTIFIED BY '{PASSWORD}'");
+        workspace.write("init.sql", &format!("{user};\nGRANT ALL ON *.* TO {USER}@'%' WITH GRANT OPTION;\n"));
+        if let Some(mysqld) = mysql_program("mysqld") {
+            let arguments = ["--no-defaults", "--initialize-insecure", &workspace.option("--datadir=", "data")];
+            run(workspace.command(mysqld).args(arguments), "mysqld --initialize");
+            return Self(Server::start(&MYSQL, workspace));
+        }
         let mut install = workspace.command(find_program("mariadb-install-db", []));
         install.args(["--no-defaults", &workspace.option("--datadir=", "data"), &workspace.option("--tmpdir=", "")]);
         run(install.args(["--skip-test-db", "--skip-name-resolve"]).args(STORAGE), "mariadb-install-db");
-        let grant = format!("GRANT ALL ON *.* TO {USER}@'%' IDENTIFIED BY '{PASSWORD}' WITH GRANT OPTION;\n");
-        workspace.write("init.sql", &grant);
         Self(Server::start(product, workspace))
     }
 
@@ -63,10 +75,27 @@ impl Deref for MariaDb {
     }
 }
 
+/// Returns one of MySQL's programs, if MySQL is to be tested.
+pub(crate) fn mysql_program(name: &str) -> Option<PathBuf> {
+    std::env::var_os("TWINFEED_TEST_MYSQL").map(|directory| PathBuf::from(directory).join(name))
+}
+
 fn command(workspace: &Workspace, port: u16) -> Command {
-    let mut command = workspace.command(find_program("mariadbd", ["/usr/sbin".into()]));
+    let mut command = server_command(find_program("mariadbd", ["/usr/sbin".into()]), workspace, port);
+    command.args(STORAGE);
+    command
+}
+
+fn mysql_command(workspace: &Workspace, port: u16) -> Command {
+    let mut command = server_command(mysql_program("mysqld").expect("MySQL is tested"), workspace, port);
+    command.args(["--mysqlx=0", "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0"]);
+    command
+}
+
+fn server_command(program: PathBuf, workspace: &Workspace, port: u16) -> Command {
+    let mut command = workspace.command(program);
     command.args(["--no-defaults", "--bind-address=127.0.0.1", "--skip-name-resolve", &format!("--port={port}")]);
-    command.args(["--character-set-server=utf8mb4"]).args(STORAGE);
+    command.arg("--character-set-server=utf8mb4");
     let files = [
         ("--datadir=", "data"),
         ("--tmpdir=", ""),

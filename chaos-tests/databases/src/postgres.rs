@@ -21,7 +21,6 @@ unix_socket_directories = ''
 dynamic_shared_memory_type = mmap
 max_connections = 200
 max_prepared_transactions = 10
-timezone = 'UTC'
 ssl = on
 ssl_ca_file = '../ca.pem'
 ssl_cert_file = '../server.pem'
@@ -42,6 +41,11 @@ impl Postgres {
         Self::start_with("")
     }
 
+    /// Starts a server whose time zone is given in the POSIX form, such as `EST5`.
+    pub fn start_in_zone(zone: &str) -> Self {
+        Self::start_with(&format!("fsync = off\ntimezone = '{zone}'"))
+    }
+
     /// Starts a server with further lines in `postgresql.conf`.
     pub fn start_with(settings: &str) -> Self {
         Self::start_with_rules(settings, "")
@@ -54,7 +58,7 @@ impl Postgres {
         let mut initdb = workspace.command(program("initdb"));
         initdb.args(["-D", "data", "-U", USER, "--pwfile=password", "--auth=scram-sha-256"]);
         run(initdb.args(["--no-sync", "--encoding=UTF8", "--locale=C"]), "initdb");
-        workspace.write("data/postgresql.conf", &format!("{SETTINGS}{settings}\n"));
+        workspace.write("data/postgresql.conf", &format!("{SETTINGS}timezone = '{}'\n{settings}\n", workspace.zone));
         let defaults = fs::read_to_string(workspace.path("data/pg_hba.conf")).expect("initdb writes this file");
         workspace.write("data/pg_hba.conf", &format!("{rules}\n{defaults}"));
         Self(Server::start(&PRODUCT, workspace))

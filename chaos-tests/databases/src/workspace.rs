@@ -30,6 +30,8 @@ rm -rf "$1"
 pub(crate) struct Workspace {
     directory: PathBuf,
     watchdog: Child,
+    /// The server's time zone, in the POSIX form.
+    pub(crate) zone: String,
 }
 
 impl Workspace {
@@ -48,7 +50,8 @@ impl Workspace {
             .process_group(0)
             .spawn()
             .expect("sh starts");
-        let workspace = Self { directory, watchdog };
+        let zone = std::env::var("TWINFEED_TEST_DATABASE_ZONE").unwrap_or_else(|_| "UTC".to_owned());
+        let workspace = Self { directory, watchdog, zone };
         workspace.hand_over("", 0o755);
         workspace.write_certificates();
         workspace
@@ -73,7 +76,7 @@ impl Workspace {
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         command.current_dir(&self.directory).stdin(Stdio::null()).process_group(0);
-        command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin").env("TZ", "UTC");
+        command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin").env("TZ", &self.zone);
         if rustix::process::geteuid().is_root() {
             command.uid(UNPRIVILEGED_ID).gid(UNPRIVILEGED_ID);
         }
