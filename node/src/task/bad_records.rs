@@ -32,9 +32,7 @@ pub(super) struct Fault {
 impl Fault {
     /// Returns the fault of a record. A missing schema is none: the task waits for it.
     pub(super) fn of(failure: Failure) -> Result<Self, TaskError> {
-        // The commonest mistake has a fixed text, which names the cure.
-        let is_sensitive =
-            failure.may_quote_record() && !failure.message.starts_with("JsonConverter with schemas.enable requires");
+        let is_sensitive = failure.may_quote_record();
         let (cause, Failure { stage, class, exception, message }) = (failure.cause(), failure);
         match cause {
             Cause::Record => {

@@ -202,7 +202,7 @@ impl Chain {
 
     /// Returns true if a message may be filtered out.
     pub fn filters(&self) -> bool {
-        self.stages.iter().any(|stage| stage.class.is_filter())
+        self.stages.iter().any(|stage| stage.class.may_drop())
     }
 
     /// Returns what Kafka Connect would write for `message`.
@@ -268,6 +268,9 @@ impl Chain {
                 Some(transform) => {
                     transform.apply(record).map_err(failed(failure::Stage::Transformation, stage.class.name))?;
                 }
+            }
+            if record.is_dropped {
+                return Ok(false);
             }
         }
         Ok(true)

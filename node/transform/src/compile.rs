@@ -140,7 +140,7 @@ fn refuse_class(section: &mut Section<'_>, name: &str) {
         CLASSES.iter().find(|class| class.name.strip_prefix(PACKAGE).is_some_and(|simple| simple.starts_with(name)));
     let hint = match full {
         Some(class) => format!("did you mean {}?", class.name),
-        None => "only Apache Kafka's built-in transforms are available".to_owned(),
+        None => "only Apache Kafka's built-in transforms and Debezium's ExtractNewRecordState are available".to_owned(),
     };
     let message =
         format!("Invalid value {name} for configuration {}: Class {name} could not be found.", section.key("type"));

@@ -4,6 +4,11 @@ pub(crate) const SERIALIZATION: &str = "org.apache.kafka.common.errors.Serializa
 pub(crate) const RETRIABLE: &str = "org.apache.kafka.connect.errors.RetriableException";
 pub(crate) const CONFIG: &str = "org.apache.kafka.common.config.ConfigException";
 
+/// The message for the commonest mistake. It quotes no record, and names the remedy.
+pub(crate) const NO_ENVELOPE: &str = "JsonConverter with schemas.enable requires \"schema\" and \"payload\" fields and may not contain additional \
+    fields. If you are trying to deserialize plain JSON data, set schemas.enable=false in your converter \
+    configuration.";
+
 /// An exception that Connect would throw.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exception {

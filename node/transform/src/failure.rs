@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::exception::{CONFIG, RETRIABLE, SERIALIZATION};
+use crate::exception::{CONFIG, NO_ENVELOPE, RETRIABLE, SERIALIZATION};
 
 /// The processing stage that failed, named as in Connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl Failure {
 
     /// Returns false if the message is known to quote no value of the record.
     pub fn may_quote_record(&self) -> bool {
-        ![SERIALIZATION, RETRIABLE, CONFIG].contains(&self.exception)
+        ![SERIALIZATION, RETRIABLE, CONFIG].contains(&self.exception) && self.message != NO_ENVELOPE
     }
 }
 

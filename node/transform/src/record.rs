@@ -69,6 +69,8 @@ pub(crate) struct ChainRecord {
     value: Data,
     /// True while no transform has replaced the value.
     pub(crate) is_untouched: bool,
+    /// Set by a transform that filters the record out.
+    pub(crate) is_dropped: bool,
     pub(crate) headers: Vec<Header>,
 }
 
@@ -82,13 +84,14 @@ impl ChainRecord {
             key: Data::NULL,
             value,
             is_untouched: true,
+            is_dropped: false,
             headers: Vec::new(),
         }
     }
 
     pub(crate) fn of(record: ConnectRecord, offset: Option<i64>) -> Self {
         let ConnectRecord { topic, partition, timestamp_ms, key, value, headers } = record;
-        Self { topic, partition, timestamp_ms, offset, key, value, is_untouched: false, headers }
+        Self { topic, partition, timestamp_ms, offset, key, value, is_untouched: false, is_dropped: false, headers }
     }
 
     pub(crate) fn finish(self) -> ConnectRecord {

@@ -258,3 +258,102 @@ fn damaged_and_crafted_records_end_in_an_error_of_the_record() {
         assert!(failures > 1_000, "{format}: {failures}");
     }
 }
+
+#[test]
+fn a_decimal_that_is_the_whole_value_has_no_length() {
+    let site = Site::new("Avro", r#"{"type":"bytes","logicalType":"decimal","precision":9,"scale":0}"#, &LATEST);
+    assert_eq!(site.write("42").unwrap(), b"\0\0\0\0\x01\x2a"[..]);
+    assert_eq!(site.round_trip("-554"), "-554");
+}
+
+#[test]
+fn every_file_of_google_type_can_be_imported() {
+    let types = "calendar_period CalendarPeriod, color Color, date Date, datetime DateTime, dayofweek DayOfWeek, \
+        decimal Decimal, expr Expr, fraction Fraction, interval Interval, latlng LatLng, localized_text LocalizedText, \
+        money Money, month Month, phone_number PhoneNumber, postal_address PostalAddress, quaternion Quaternion, \
+        timeofday TimeOfDay";
+    let schema = |file: &str, name: &str| {
+        format!(r#"syntax = "proto3"; import "google/type/{file}.proto"; message M {{ google.type.{name} v = 1; }}"#)
+    };
+    for (file, name) in types.split(", ").filter_map(|pair| pair.split_once(' ')) {
+        Site::new("Protobuf", &schema(file, name), &[]).read(b"\0\0\0\0\x01\0").unwrap();
+    }
+    let money = Site::new("Protobuf", &schema("money", "Money"), &[]);
+    let Data { schema, value } = money.read(b"\0\0\0\0\x01\0\x0a\x09\x0a\x03EUR\x10\x07\x18\x05").unwrap();
+    assert_eq!(value.to_json(schema.as_deref()).unwrap(), r#"{"v":{"currency_code":"EUR","units":7,"nanos":5}}"#);
+}
+
+#[test]
+fn a_schema_that_cannot_be_compiled_is_no_fault_of_the_record_but_one_of_another_format_is() {
+    let cause = |format, schema: &str| Site::new(format, schema, &[]).read(b"\0\0\0\0\x01\0").unwrap_err().cause();
+    assert_eq!(cause("Protobuf", r#"syntax = "proto3"; import "absent.proto"; message M {}"#), Cause::NoSchema);
+    assert_eq!(cause("Avro", r#""Undefined""#), Cause::NoSchema);
+    assert_eq!(cause("Protobuf", TRADE), Cause::Record);
+}
+
+#[test]
+fn the_position_of_a_nested_message_does_not_count_map_entries() {
+    let schema = r#"syntax = "proto3"; message Outer { map<string, string> tags = 1; message Inner { int32 n = 1; } }"#;
+    let site = Site::new("Protobuf", schema, &[LATEST[0], LATEST[1], ("twinfeed.message", "Inner")]);
+    assert_eq!(site.write(r#"{"n":7}"#).unwrap(), b"\0\0\0\0\x01\x04\0\0\x08\x07"[..]);
+    assert_eq!(site.round_trip(r#"{"n":7}"#), r#"{"n":7}"#);
+}
+
+#[test]
+fn names_are_scrubbed_as_by_confluents_converter() {
+    let names = ["price_24usd", "a_b", "x1_C3_A4", "c_d_e"];
+    let fields = names.map(|name| format!(r#"{{"name":"{name}","type":"int"}}"#)).join(",");
+    let schema = format!(r#"{{"type":"record","name":"R","fields":[{fields}]}}"#);
+    let site = Site::new("Avro", &schema, &[LATEST[0], LATEST[1], ("scrub.invalid.names", "true")]);
+    let json = r#"{"price$usd":1,"a b":2,"1ä":3,"c-d*e":4}"#;
+    assert_eq!(site.round_trip(json), r#"{"price_24usd":1,"a_b":2,"x1_C3_A4":3,"c_d_e":4}"#);
+}
+
+#[test]
+fn braces_in_comments_and_strings_do_not_hide_deep_nesting() {
+    for hiding in ["/* } */", "// }\n", r#"option deprecated = "\"}";"#] {
+        let schema = format!("message M {{ {hiding} ").repeat(100) + &"}".repeat(100);
+        let failure = Site::new("Protobuf", &schema, &[]).read(b"\0\0\0\0\x01\0").unwrap_err();
+        assert!(failure.message.contains("nested more than"), "{hiding}: {failure}");
+    }
+}
+
+#[test]
+fn the_name_of_a_logical_type_reaches_a_sink() {
+    let name = |format, schema, body: &[u8]| {
+        let data = Site::new(format, schema, &[]).read(&[b"\0\0\0\0\x01", body].concat()).unwrap();
+        data.schema.unwrap().name.as_deref().unwrap_or_default().to_owned()
+    };
+    let micro_time = "io.debezium.time.MicroTime";
+    assert_eq!(
+        name("Avro", r#"["null",{"type":"long","connect.name":"io.debezium.time.MicroTime"}]"#, b"\x02\x02"),
+        micro_time
+    );
+    assert_eq!(name("JsonSchema", r#"{"type":"integer","title":"io.debezium.time.MicroTime"}"#, b"1"), micro_time);
+    assert_eq!(name("Avro", r#"{"type":"long","logicalType":"timestamp-micros"}"#, b"\x02"), "avro.timestamp-micros");
+}
+
+#[test]
+fn damaged_schemas_end_in_an_error_or_a_value() {
+    let json_schema = r##"{"type":"object","properties":{"a":{"$ref":"#/definitions/a"},"b":{"oneOf":[{"type":"null"},{"$ref":"#"}]}},
+        "definitions":{"a":{"type":"array","items":{"type":"integer"}}}}"##;
+    let cases = [
+        ("Avro", TRADE, r#"{"s":"a","t":1}"#),
+        ("Protobuf", ORDER, r#"{"levels":[1]}"#),
+        ("JsonSchema", json_schema, r#"{"a":[1]}"#),
+    ];
+    for (format, schema, json) in cases {
+        let record = Site::new(format, schema, &LATEST).write(json).unwrap();
+        let pieces: Vec<_> = schema.split_inclusive(|letter: char| !letter.is_alphanumeric()).collect();
+        let mut outcomes = [0, 0];
+        // Each piece is removed, and replaced by two others.
+        for (at, other) in
+            (0..pieces.len()).flat_map(|at| [(at, ""), (at, pieces[at * 7 % pieces.len()]), (at, pieces[at / 2])])
+        {
+            let damaged = [&pieces[..at], &[other], &pieces[at + 1..]].concat().concat();
+            let site = Site::new(format, &damaged, &LATEST);
+            outcomes[usize::from(site.read(&record).is_ok() & site.write(json).is_ok())] += 1;
+        }
+        assert!(outcomes[0] > 0 && outcomes[1] > 0, "{format}: {outcomes:?}");
+    }
+}

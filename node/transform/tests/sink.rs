@@ -165,3 +165,51 @@ fn without_converters_a_sink_reads_envelopes_plain_json_and_text_keys() {
         assert_eq!(chain.decode(&record, 0).unwrap().unwrap().key.value.to_json(None).unwrap(), read);
     }
 }
+
+/// Returns what Debezium's ExtractNewRecordState makes of an insert, a delete, a tombstone and a truncation.
+fn unwrapped(keys: &[(&str, &str)]) -> Vec<String> {
+    let row = r#""type":"struct","optional":true,"fields":[{"field":"id","type":"string"}]"#;
+    let schema = format!(
+        r#"{{"type":"struct","name":"shop.Envelope","fields":[{{"field":"before",{row}}},{{"field":"after",{row}}},
+        {{"field":"source","type":"struct","fields":[{{"field":"table","type":"string"}}]}},{{"field":"op","type":"string"}}]}}"#
+    );
+    let event = |op: &str, before: &str, after: &str| {
+        let payload = format!(r#"{{"before":{before},"after":{after},"source":{{"table":"a"}},"op":"{op}"}}"#);
+        Some(format!(r#"{{"schema":{schema},"payload":{payload}}}"#).into())
+    };
+    let keys = [("type", "io.debezium.transforms.ExtractNewRecordState")].into_iter().chain(keys.iter().copied());
+    let keys = keys.map(|(key, value)| (format!("transforms.u.{key}"), value.to_owned()));
+    let config = keys.chain([("transforms".to_owned(), "u".to_owned())]).collect();
+    let chain = Chain::compile_for(&config, ChainKind::Sink).unwrap();
+    assert_eq!(chain.warnings(), []);
+    let id = r#"{"id":"x"}"#;
+    let show = |value| {
+        let record =
+            Encoded { topic: "t".into(), partition: None, timestamp_ms: None, key: None, value, headers: Vec::new() };
+        let Some(record) = chain.decode(&record, 0).unwrap() else { return "dropped".to_owned() };
+        let headers: String =
+            record.headers.iter().map(|it| format!(" {}={}", it.key, it.data.value.print().unwrap())).collect();
+        format!("{} {}{headers}", record.topic, record.value.value.print().unwrap())
+    };
+    [event("c", "null", id), event("d", id, "null"), None, event("t", "null", "null")].map(show).into()
+}
+
+#[test]
+fn debeziums_envelope_is_unwrapped_with_each_handling_of_deletes() {
+    let (row, null, dropped) = ("t Struct{id=x}", "t null", "dropped");
+    let (kept, deleted) = ("t Struct{id=x,__deleted=false}", "t Struct{id=x,__deleted=true}");
+    let mode = "delete.tombstone.handling.mode";
+    assert_eq!(unwrapped(&[]), [row, null, dropped, dropped]);
+    assert_eq!(unwrapped(&[(mode, "drop")]), [row, dropped, dropped, dropped]);
+    assert_eq!(unwrapped(&[(mode, "delete-to-tombstone")]), [row, null, dropped, dropped]);
+    assert_eq!(unwrapped(&[(mode, "rewrite")]), [kept, deleted, dropped, dropped]);
+    assert_eq!(unwrapped(&[(mode, "rewrite-with-tombstone")]), [kept, deleted, null, dropped]);
+    assert_eq!(unwrapped(&[("drop.tombstones", "false")]), [row, dropped, null, dropped]);
+    assert_eq!(unwrapped(&[("delete.handling.mode", "rewrite")]), [kept, deleted, dropped, dropped]);
+}
+
+#[test]
+fn the_metadata_of_debeziums_envelope_becomes_fields_headers_and_the_topic() {
+    let keys = [("add.fields", "op, table:from, source.table, lsn"), ("add.headers", "op"), ("route.by.field", "id")];
+    assert_eq!(unwrapped(&keys)[..2], ["x Struct{id=x,__op=c,__from=a,__source_table=a} __op=c", "x null __op=d"]);
+}

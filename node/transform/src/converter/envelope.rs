@@ -8,7 +8,7 @@ use std::{
 use super::{json::Settings, read_schema::read_schema, typed::Typing};
 use crate::{
     data::{Schema, Value},
-    exception::{Exception, data},
+    exception::{Exception, NO_ENVELOPE, data},
     json::{Numbers, Reader, invalid},
     record::{Data, RecordPart},
 };
@@ -93,11 +93,7 @@ pub(super) fn decode(settings: &Settings, cache: &ReadSchemas, bytes: &[u8]) -> 
     let Members { schema: Some(schema), payload: Some((text, payload)), has_others: false } =
         members(&mut reader, cache).ok_or_else(invalid)?
     else {
-        return Err(data(
-            "JsonConverter with schemas.enable requires \"schema\" and \"payload\" fields and may not contain additional \
-             fields. If you are trying to deserialize plain JSON data, set schemas.enable=false in your converter \
-             configuration.",
-        ));
+        return Err(data(NO_ENVELOPE));
     };
     let schema = match schema {
         SchemaMember::Known(schema) => schema,

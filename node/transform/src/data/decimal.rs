@@ -102,7 +102,7 @@ impl Decimal {
     }
 
     /// Reverses [`Decimal::unscaled_bytes`], in a time that grows with the square of the size.
-    pub(crate) fn from_unscaled_bytes(bytes: &[u8], scale: i32) -> Self {
+    pub fn from_unscaled_bytes(bytes: &[u8], scale: i32) -> Self {
         let is_negative = bytes.first().is_some_and(|byte| *byte >= 0x80);
         let mut magnitude = bytes.to_vec();
         if is_negative {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::{
-    Transform, cast, extract_field, flatten, header_from, headers, hoist_field, insert_field, mask_field,
-    replace_field, routers, set_schema_metadata, timestamp_converter, value_to_key,
+    Transform, cast, extract_field, extract_new_record_state, flatten, header_from, headers, hoist_field, insert_field,
+    mask_field, replace_field, routers, set_schema_metadata, timestamp_converter, value_to_key,
 };
 use crate::{record::RecordPart, section::Section};
 
@@ -37,7 +37,8 @@ const fn router(name: &'static str, reader: Reader) -> Class {
 }
 
 /// All transform classes.
-pub(crate) const CLASSES: [Class; 26] = [
+pub(crate) const CLASSES: [Class; 27] = [
+    class(extract_new_record_state::CLASS, RecordPart::Value, extract_new_record_state::read),
     class("org.apache.kafka.connect.transforms.Cast$Key", RecordPart::Key, cast::read),
     class("org.apache.kafka.connect.transforms.Cast$Value", RecordPart::Value, cast::read),
     class("org.apache.kafka.connect.transforms.DropHeaders", RecordPart::Value, headers::read_drop),
@@ -81,8 +82,9 @@ impl Class {
         CLASSES.iter().find(|class| class.name == name).or_else(|| CLASSES.iter().find(simple))
     }
 
-    pub(crate) const fn is_filter(&self) -> bool {
-        self.reader.is_none()
+    /// Returns true if it may filter a record out.
+    pub(crate) fn may_drop(&self) -> bool {
+        self.reader.is_none() || self.name == extract_new_record_state::CLASS
     }
 
     /// Returns true if it works on the record's value rather than its key.

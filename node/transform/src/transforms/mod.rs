@@ -3,6 +3,7 @@
 mod cast;
 mod classes;
 mod extract_field;
+mod extract_new_record_state;
 mod flatten;
 mod header_from;
 mod headers;

@@ -182,7 +182,9 @@ impl RegistryCodec {
             })?;
             let format = self.parse(&schema).map_err(|why| {
                 let why = format!("{converter} cannot use schema {}: {why}", schema.id);
-                if matches!(query, SchemaQuery::OfRecord { .. }) { serialization(why) } else { blocked(why) }
+                // Every record with a schema of the right format would fail alike, so that is no fault of this one.
+                let is_foreign = matches!(query, SchemaQuery::OfRecord { .. }) && has_other_format(&schema, format);
+                if is_foreign { serialization(why) } else { blocked(why) }
             })?;
             Ok(Arc::new(Parsed { id: schema.id, format }))
         })
@@ -198,6 +200,14 @@ impl RegistryCodec {
             SchemaFormat::Protobuf => Box::new(protobuf::Protobuf::parse(schema, settings)?),
             SchemaFormat::Json => Box::new(json_schema::JsonSchema::parse(schema, settings)?),
         })
+    }
+}
+
+/// A registry leaves the format out for Avro, whose schemas are JSON.
+fn has_other_format(schema: &RegisteredSchema, expected: SchemaFormat) -> bool {
+    match &schema.format {
+        Some(name) => name != expected.name(),
+        None => expected != SchemaFormat::Avro && schema.text.trim_start().starts_with(['{', '[', '"']),
     }
 }
 

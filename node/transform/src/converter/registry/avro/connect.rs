@@ -68,6 +68,9 @@ impl Translator<'_> {
         };
         if matches!(avro.kind, Kind::Record(_)) {
             schema.name = Some(Arc::clone(&avro.name));
+        } else if schema.name.is_none() {
+            // Without Avro's logical type, the value does not have the form that one of Connect's names promises.
+            schema.name = avro.meaning.clone().filter(|name| !name.starts_with("org.apache.kafka.connect.data."));
         }
         Some(Arc::clone(self.done.entry(of).or_insert(Arc::new(schema))))
     }

@@ -173,7 +173,7 @@ fn number(number: i64, width: Type, unit: Option<TimeUnit>) -> Result<Value, Mis
     value.ok_or_else(|| Misfit::new(format!("the number does not fit into {width}")))
 }
 
-fn binary(bytes: &[u8], decimal: Option<DecimalType>) -> Result<Value, Misfit> {
+pub(super) fn binary(bytes: &[u8], decimal: Option<DecimalType>) -> Result<Value, Misfit> {
     match decimal {
         Some(DecimalType { scale, .. }) => scalars::decimal_of(bytes, scale),
         None => Ok(Value::Bytes(Arc::new(bytes.to_vec().into()))),

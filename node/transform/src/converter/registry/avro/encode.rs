@@ -94,10 +94,9 @@ impl<'a> Encoder<'a> {
     }
 
     fn bytes<'v>(&self, value: &'v Value, decimal: Option<DecimalType>) -> Result<Cow<'v, [u8]>, Misfit> {
-        match (value, decimal) {
-            (Value::String(text), _) if self.is_default => Ok(text.chars().map(|letter| letter as u8).collect()),
-            (_, Some(it)) => Ok(scalars::scaled(value, it.precision, it.scale)?.unscaled_bytes().into()),
-            (_, None) => scalars::bytes(value).ok_or_else(|| Misfit::expected("bytes in Base64", value)),
+        match value {
+            Value::String(text) if self.is_default => Ok(text.chars().map(|letter| letter as u8).collect()),
+            _ => bytes(value, decimal),
         }
     }
 
@@ -181,4 +180,12 @@ fn count<T: TryFrom<i128>>(value: &Value, unit: Option<TimeUnit>) -> Option<T> {
         let (unit, time) = (unit?.nanoseconds, scalars::nanoseconds(value, unit?.kind)?);
         (time % unit == 0).then_some(time / unit)?.try_into().ok()
     })
+}
+
+/// Returns the content of a `bytes` or a `fixed`.
+pub(super) fn bytes(value: &Value, decimal: Option<DecimalType>) -> Result<Cow<'_, [u8]>, Misfit> {
+    match decimal {
+        Some(it) => Ok(scalars::scaled(value, it.precision, it.scale)?.unscaled_bytes().into()),
+        None => scalars::bytes(value).ok_or_else(|| Misfit::expected("bytes in Base64", value)),
+    }
 }

@@ -37,11 +37,6 @@ impl Avro {
         let root = types.add(&schema.text)?;
         Ok(Self { connect: connect::schema(&types, root, &settings), types, root, settings })
     }
-
-    /// Confluent writes such a value without a length.
-    fn is_bytes(&self) -> bool {
-        matches!(self.types[self.root].kind, Kind::Bytes(None))
-    }
 }
 
 impl Format for Avro {
@@ -50,20 +45,20 @@ impl Format for Avro {
         matches!(self.types[root].kind, Kind::String | Kind::Bytes(None))
     }
 
+    /// Confluent writes no length if the whole schema is `bytes`, with or without a logical type.
     fn encode(&self, data: &Data, _: Option<&[u8]>, out: &mut Vec<u8>) -> Result<(), Misfit> {
-        match &data.value {
-            Value::Bytes(bytes) if self.is_bytes() => out.extend_from_slice(bytes),
-            Value::String(text) if self.is_bytes() => out.extend_from_slice(text.as_bytes()),
-            value => Encoder::new(&self.types, &self.settings, out).write(self.root, value)?,
+        match (&self.types[self.root].kind, &data.value) {
+            (Kind::Bytes(None), Value::String(text)) => out.extend_from_slice(text.as_bytes()),
+            (Kind::Bytes(decimal), value) => out.extend_from_slice(&encode::bytes(value, *decimal)?),
+            (_, value) => Encoder::new(&self.types, &self.settings, out).write(self.root, value)?,
         }
         Ok(())
     }
 
     fn decode(&self, body: &[u8]) -> Result<Data, Misfit> {
-        let value = if self.is_bytes() {
-            Value::Bytes(Arc::new(body.to_vec().into()))
-        } else {
-            Decoder::read_all(&self.types, self.root, self.connect.as_ref(), body)?
+        let value = match self.types[self.root].kind {
+            Kind::Bytes(decimal) => decode::binary(body, decimal)?,
+            _ => Decoder::read_all(&self.types, self.root, self.connect.as_ref(), body)?,
         };
         Ok(Data { schema: self.connect.clone(), value })
     }

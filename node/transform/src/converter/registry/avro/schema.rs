@@ -16,6 +16,8 @@ pub(super) struct AvroType {
     pub(super) name: Arc<str>,
     /// The Connect type of an `int`.
     pub(super) width: Type,
+    /// What its values stand for: Connect's name for it, or else `avro.` and its logical type if that is a time.
+    pub(super) meaning: Option<Arc<str>>,
 }
 
 pub(super) enum Kind {
@@ -91,7 +93,10 @@ impl Types {
             Some("int16") => Type::Int16,
             _ => Type::Int32,
         };
-        self.list.push(AvroType { kind, name: name.into(), width });
+        let of_time = json["logicalType"].as_str().filter(|_| matches!(kind, Kind::Long(Some(_))));
+        let meaning =
+            json["connect.name"].as_str().map(Arc::from).or_else(|| Some(format!("avro.{}", of_time?).into()));
+        self.list.push(AvroType { kind, name: name.into(), width, meaning });
         self.list.len() - 1
     }
 

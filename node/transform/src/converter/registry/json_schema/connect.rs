@@ -84,7 +84,7 @@ fn scalar(kind: &str, json: &Json) -> Option<Schema> {
         Some(logical) => return Some(Schema::logical(logical)),
         None => {}
     }
-    Some(Schema::new(match (kind, json["connect.type"].as_str()) {
+    let mut schema = Schema::new(match (kind, json["connect.type"].as_str()) {
         ("boolean", _) => Type::Boolean,
         ("integer", Some("int8")) => Type::Int8,
         ("integer", Some("int16")) => Type::Int16,
@@ -95,5 +95,8 @@ fn scalar(kind: &str, json: &Json) -> Option<Schema> {
         ("string", Some("bytes")) => Type::Bytes,
         ("string", _) => Type::String,
         _ => return None,
-    }))
+    });
+    // Other titles are prose.
+    schema.name = json["title"].as_str().filter(|title| title.starts_with("io.debezium.")).map(Arc::from);
+    Some(schema)
 }

@@ -99,13 +99,17 @@ impl Encoder<'_> {
         }
     }
 
-    /// Appends one value with its tag, unless it is the default of a field without presence.
+    /// Appends one value with its tag, unless it is the default of a field without presence. Google's libraries write both
+    /// parts of a map entry in any case.
     fn single(self, field: &FieldDescriptor, value: &Value, out: &mut Vec<u8>) -> Result<(), Misfit> {
         let mut payload = Vec::new();
         let wire_type = self.payload(field, value, &mut payload)?;
         let is_default = if wire_type == SIZED { payload.is_empty() } else { payload.iter().all(|byte| *byte == 0) };
         match wire_type {
-            _ if is_default && !field.supports_presence() && !field.is_list() => {}
+            _ if is_default
+                && !field.supports_presence()
+                && !field.is_list()
+                && !field.parent_message().is_map_entry() => {}
             SIZED => put_sized(out, field.number(), &payload),
             _ => {
                 varint::put(out, u64::from(field.number()) << 3 | wire_type);

@@ -8,32 +8,10 @@ use protox::{
     file::{File, FileResolver, GoogleFileResolver},
 };
 
-use super::super::RegisteredSchema;
+use super::{super::RegisteredSchema, built_in};
 use crate::json::from_base64;
 
 const ROOT: &str = "registered-schema.proto";
-const DECIMAL: &str =
-    "package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }";
-/// The files that a registry knows without a reference, besides `google/protobuf`, reduced to what conversion needs.
-const BUILT_IN: [(&str, &str); 5] = [
-    ("confluent/type/decimal.proto", DECIMAL),
-    ("confluent/types/decimal.proto", DECIMAL),
-    ("google/type/date.proto", "package google.type; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }"),
-    (
-        "google/type/timeofday.proto",
-        "package google.type; message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
-    ),
-    (
-        "confluent/meta.proto",
-        r#"package confluent; import "google/protobuf/descriptor.proto";
-        message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
-        extend google.protobuf.FileOptions { Meta file_meta = 1088; }
-        extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
-        extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
-        extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
-        extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }"#,
-    ),
-];
 /// The parser is recursive, and has no limit of its own.
 const NESTING_MAX: usize = 64;
 
@@ -60,9 +38,8 @@ fn renamed(mut descriptor: Vec<u8>, name: &str) -> Vec<u8> {
 }
 
 pub(super) fn compile(schema: &RegisteredSchema) -> Result<FileDescriptor, String> {
-    let built_in = BUILT_IN.map(|(name, text)| (name.to_owned(), format!("syntax = \"proto3\"; {text}")));
     let given = schema.references.iter().cloned().chain([(ROOT.to_owned(), schema.text.clone())]);
-    let files = Files(built_in.into_iter().chain(given).collect());
+    let files = Files(built_in::files().chain(given).collect());
     if files.0.values().any(|text| nesting(text) > NESTING_MAX) {
         return Err(format!("it is nested more than {NESTING_MAX} levels"));
     }
@@ -71,10 +48,40 @@ pub(super) fn compile(schema: &RegisteredSchema) -> Result<FileDescriptor, Strin
     pool.get_file_by_name(ROOT).ok_or_else(|| "it cannot be compiled".to_owned())
 }
 
+/// Returns the greatest number of brackets that are open at once, outside comments and strings.
 fn nesting(text: &str) -> usize {
-    let depths = text.bytes().scan(0_usize, |depth, letter| {
-        *depth = (*depth + usize::from(letter == b'{')).saturating_sub(usize::from(letter == b'}'));
-        Some(*depth)
+    // A bracket closes only one of its own kind.
+    let (mut open, mut deepest) = ([0_usize; 3], 0);
+    let mut rest = text.as_bytes();
+    while let Some(byte) = rest.split_off_first() {
+        let after = |end: &[u8], from: usize| {
+            let found = rest[from..].windows(end.len()).position(|window| window == end);
+            found.map_or(rest.len(), |at| from + at + end.len())
+        };
+        let skipped = match (byte, rest.first()) {
+            (b'/', Some(b'/')) => after(b"\n", 1),
+            (b'/', Some(b'*')) => after(b"*/", 1),
+            (b'"' | b'\'', _) => string_length(rest, *byte),
+            _ => 0,
+        };
+        rest = &rest[skipped..];
+        if let Some(kind) = b"{[<".iter().position(|bracket| bracket == byte) {
+            open[kind] += 1;
+            deepest = deepest.max(open.iter().sum());
+        } else if let Some(kind) = b"}]>".iter().position(|bracket| bracket == byte) {
+            open[kind] = open[kind].saturating_sub(1);
+        }
+    }
+    deepest
+}
+
+/// Returns the length of the rest of a string, with its closing quote. The parser also ends a string at the end of its line.
+fn string_length(rest: &[u8], quote: u8) -> usize {
+    let mut is_escaped = false;
+    let end = rest.iter().position(|byte| {
+        let is_end = *byte == b'\n' || *byte == quote && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        is_end
     });
-    depths.max().unwrap_or(0)
+    end.map_or(rest.len(), |at| at + 1)
 }

@@ -1,5 +1,6 @@
 //! Protobuf. The body starts with the position of the message type in its file.
 
+mod built_in;
 mod connect;
 mod decode;
 mod derive;
@@ -36,8 +37,7 @@ impl Protobuf {
             }
             None => file.messages().next().ok_or("it has no message")?,
         };
-        // The path alternates between the number of a descriptor's field and an index.
-        let indexes: Vec<i64> = message.path().iter().skip(1).step_by(2).map(|index| i64::from(*index)).collect();
+        let indexes = indexes(&message);
         let mut position = Vec::new();
         if indexes != [0] {
             varint::put_zigzag(&mut position, indexes.len() as i64);
@@ -50,8 +50,23 @@ impl Protobuf {
         let mut next = || usize::try_from(varint::take_zigzag(body)?).ok();
         let count = next()?;
         let outer = self.file.messages().nth(if count == 0 { 0 } else { next()? })?;
-        (1..count).try_fold(outer, |outer, _| outer.child_messages().nth(next()?))
+        (1..count).try_fold(outer, |outer, _| declared_in(&outer).nth(next()?))
     }
+}
+
+/// Returns the nested types without those that stand for map entries, as Confluent's Java code counts them.
+fn declared_in(outer: &MessageDescriptor) -> impl Iterator<Item = MessageDescriptor> {
+    outer.child_messages().filter(|child| !child.is_map_entry())
+}
+
+/// Returns the index of a type among its siblings, after those of the types that enclose it.
+fn indexes(message: &MessageDescriptor) -> Vec<i64> {
+    let (mut indexes, index) = match message.parent_message() {
+        Some(outer) => (indexes(&outer), declared_in(&outer).position(|it| it == *message)),
+        None => (Vec::new(), message.parent_file().messages().position(|it| it == *message)),
+    };
+    indexes.push(index.unwrap_or_default() as i64);
+    indexes
 }
 
 impl Format for Protobuf {
