@@ -1,6 +1,6 @@
 //! The interface of a sink: a target that stores records together with their Kafka offsets.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use twinfeed_transform::ConnectRecord;
@@ -86,6 +86,12 @@ pub trait SinkTask: Send {
     /// Writes a batch without committing it, and returns the records that it left out, in order. If the previous batch was
     /// not committed, it is rolled back first.
     async fn put(&mut self, batch: SinkBatch<'_>) -> Result<Vec<Rejected>, TaskError>;
+
+    /// Rolls the last batch back if the target may accept its rejected records later. Returns the delay before the batch is to
+    /// be put again, and what it waits for. With None, the batch is as `put` has left it.
+    async fn postpone(&mut self) -> Result<Option<(Duration, String)>, TaskError> {
+        Ok(None)
+    }
 
     /// Makes the records and positions of the last batch durable, both or neither.
     async fn commit(&mut self) -> Result<(), TaskError>;

@@ -348,6 +348,11 @@ impl Output<'_> {
             let advances = batch.advances(&self.progress.borrow().stored);
             let put = self.task.put(SinkBatch { records: &batch.records, advances: &advances, is_tolerant });
             let rejected = runner.status.step(TARGET, put).await?;
+            if let Some((delay, why)) = runner.status.step(TARGET, self.task.postpone()).await? {
+                runner.status.set_phase(TaskPhase::Waiting, &why);
+                tokio::time::sleep(delay).await;
+                continue;
+            }
             batch.reject(rejected, spec.class.name());
             if is_tolerant || batch.faults.is_empty() {
                 break advances;

@@ -72,3 +72,25 @@ fn the_default_converter_refuses_what_it_would_cut_and_a_sink_names_the_fields_t
     fixture.wait_values("dead", &bad);
     fixture.wait_message("sink", "no column for the field venue");
 }
+
+#[test]
+fn a_row_whose_parent_comes_late_is_written_and_an_orphan_is_bad_after_its_retries() {
+    let (fixture, database) = (Fixture::start(1), database());
+    database.sql("create table parents (id int primary key); create table children (parent int references parents)");
+    fixture.create_topic("in", &[]);
+    fixture.produce("in", &[r#"{"parent":1}"#]);
+    let mut keys = json!({
+        "topics": fixture.name("in"), "table.name.format": "children", "errors.tolerance": "all",
+        "max.retries": "100000", "retry.backoff.ms": "50",
+    });
+    fixture.put("sink", &jdbc("Sink", &database, &keys));
+    fixture.wait_message("sink", "foreign key");
+    database.sql("insert into parents values (1)");
+    fixture.wait_equal(&"1", || database.sql("table children"));
+
+    keys["max.retries"] = "2".into();
+    fixture.put("sink", &jdbc("Sink", &database, &keys));
+    fixture.produce("in", &[r#"{"parent":2}"#, r#"{"parent":1}"#]);
+    fixture.wait_equal(&"1\n1", || database.sql("table children"));
+    assert!(fixture.event("record.rejected").contains("foreign key"));
+}

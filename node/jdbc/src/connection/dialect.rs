@@ -23,6 +23,16 @@ impl Dialect {
         }
     }
 
+    /// Quotes a text, for a statement that cannot have parameters. A MySQL session must allow backslash escapes.
+    pub(crate) fn literal(self, text: &str) -> String {
+        let text = text.replace('\'', "''");
+        match self {
+            Self::Postgres => format!("E'{}'", text.replace('\\', "\\\\")),
+            Self::MySql => format!("'{}'", text.replace('\\', "\\\\")),
+            Self::Sqlite => format!("'{text}'"),
+        }
+    }
+
     /// Checks that the database can store a name unchanged.
     ///
     /// # Errors

@@ -23,7 +23,8 @@ pub(crate) enum ErrorKind {
 #[error("{message}")]
 pub(crate) struct DbError {
     pub(crate) kind: ErrorKind,
-    /// PostgreSQL's SQLSTATE or MySQL's error number. Empty if no server sent the error.
+    /// PostgreSQL's SQLSTATE or MySQL's error number. Empty if no server sent the error. For SQLite, it is the SQLSTATE of
+    /// a violated not-null or foreign key constraint, and otherwise empty.
     pub(crate) code: String,
     pub(crate) message: String,
 }
@@ -32,6 +33,7 @@ const GRANT: &str = "; grant the permission to the connector's database user";
 const WRITABLE: &str = "; make the database writable, or connect to the primary";
 const SPACE: &str = "; free space in the database's storage";
 const LOGIN: &str = "; check connection.user, connection.password and the server's access rules";
+const PARTITION: &str = "a row belongs to no partition of the table; create the partition";
 const PACKET: &str = "; raise that setting of the server";
 
 /// The words by which an error of a driver is known to need an operator, and the remedy.
@@ -47,6 +49,16 @@ const CLIENT_REMEDIES: [(&str, &str); 6] = [
 impl DbError {
     pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, code: String::new(), message: message.into() }
+    }
+
+    /// Returns whether a column that must have a value got none.
+    pub(crate) fn violates_not_null(&self) -> bool {
+        ["23502", "1048", "1364"].contains(&self.code.as_str())
+    }
+
+    /// Returns whether a row refers to a missing row, or another row still refers to it.
+    pub(crate) fn violates_foreign_key(&self) -> bool {
+        ["23503", "1216", "1217", "1451", "1452"].contains(&self.code.as_str())
     }
 
     /// Converts to a task's error. `action` completes "cannot …".
@@ -105,6 +117,10 @@ impl From<tokio_postgres::Error> for DbError {
         let is_exhausted = code == "2200H" || server.routine().is_some_and(|name| name.starts_with("GetNew"));
         let (kind, advice) = match (code.get(..2).unwrap_or_default(), code) {
             _ if is_exhausted => (ErrorKind::Blocked, ""),
+            (_, "23514") if server.routine() == Some("ExecFindPartition") => {
+                let message = format!("{PARTITION} (table {}, SQLSTATE {code})", server.table().unwrap_or("unknown"));
+                return Self { kind: ErrorKind::Blocked, code: code.to_owned(), message };
+            }
             ("22" | "23" | "44", _) | (_, "21000" | "54000" | "54001") => {
                 return Self { kind: ErrorKind::Record, code: code.to_owned(), message: describe_postgres(server) };
             }
@@ -132,7 +148,7 @@ fn describe_postgres(error: &tokio_postgres::error::DbError) -> String {
         "23502" => "a value is null or missing, which violates a not-null constraint",
         "23503" => "the row violates a foreign key constraint",
         "23505" => "a duplicate key violates a unique constraint",
-        "23514" if error.constraint().is_none() => "the row belongs to no partition of the table",
+        "23514" if error.constraint().is_none() => "the row belongs to another partition",
         "23514" | "44000" => "the row violates a check constraint",
         "54000" | "54001" => "a value exceeds a limit of the database, such as the size of an index entry",
         _ if code.starts_with("23") => "the row violates a constraint",
@@ -182,7 +198,11 @@ impl From<mysql_async::Error> for DbError {
             _ => (ErrorKind::Blocked, ""),
         };
         // The server's text would repeat the statement, which may be a secret or contain values.
-        let text = if number == 1064 { "the statement has a syntax error" } else { &server.message };
+        let text = match number {
+            1064 => "the statement has a syntax error",
+            1526 => PARTITION,
+            _ => &server.message,
+        };
         Self { kind, code: number.to_string(), message: format!("{text} (error {number}){advice}") }
     }
 }
@@ -196,7 +216,7 @@ fn describe_mysql(error: &mysql_async::ServerError) -> Option<&str> {
         1048 | 1264 | 1265 | 1364 | 1369 | 1406 | 1451 | 1452 | 3819 | 4025 => &error.message,
         1062 | 1586 => "a duplicate key violates a unique constraint",
         1118 => "the row is too large for the table",
-        1526 => "the row belongs to no partition of the table",
+
         1300 | 1366 | 3854 | 3988 => "a value is invalid for its type or character set",
         _ if error.state.starts_with("22") => "a value is invalid for its type",
         _ if error.state.starts_with("23") => "the row violates a constraint",
@@ -220,12 +240,17 @@ impl From<rusqlite::Error> for DbError {
             }
             _ => (ErrorKind::Blocked, ""),
         };
+        let code = match error.sqlite_error().map(|error| i32::from(error.extended_code)) {
+            Some(rusqlite::ffi::SQLITE_CONSTRAINT_NOTNULL) => "23502",
+            Some(rusqlite::ffi::SQLITE_CONSTRAINT_FOREIGNKEY) => "23503",
+            _ => "",
+        };
         // The text of an error in a statement would repeat the statement, which may be a secret.
         let text = match error {
             rusqlite::Error::SqlInputError { msg, .. } => msg,
             other => other.to_string(),
         };
-        Self::new(kind, text + advice)
+        Self { kind, code: code.to_owned(), message: text + advice }
     }
 }
 

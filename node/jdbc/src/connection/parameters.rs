@@ -24,7 +24,9 @@ const MYSQL_IGNORED: &str = "usecursorfetch rewritebatchedstatements characteren
     defaultfetchsize cacheprepstmts prepstmtcachesize prepstmtcachesqllimit useserverprepstmts usebulkstmts \
     tcpkeepalive tcpnodelay allowpublickeyretrieval uselegacydatetimecode usejdbccomplianttimezoneshift \
     nullcatalogmeanscurrent nulldatabasemeanscurrent useinformationschema usecompression permitmysqlscheme \
-    maxreconnects failoverreadonly allowmultiqueries";
+    maxreconnects failoverreadonly allowmultiqueries usetimezone preserveinstants forceconnectiontimezonetosession \
+    charactersetresults autoreconnectforpools elidesetautocommits maintaintimestats uselocalsessionstate \
+    cacheresultsetmetadata cacheserverconfiguration nettimeoutforstreamingresults";
 /// Parameters that name Java classes, key stores or local resources, in lower case.
 const UNSUPPORTED: &str = "socketfactory socketfactoryarg sslfactory sslfactoryarg sslhostnameverifier sslpassword \
     sslpasswordcallback authenticationpluginclassname loggerfile trustcertificatekeystoreurl \
@@ -33,7 +35,7 @@ const UNSUPPORTED: &str = "socketfactory socketfactoryarg sslfactory sslfactorya
     keystorepassword allowloadlocalinfileinpath localsocket pipe sessionvariables initsql queryinterceptors";
 /// Flags that are accepted only if false.
 const ALWAYS_OFF: &str = "allowloadlocalinfile allowlocalinfile allowurlinlocalinfile autodeserialize \
-    enable_load_extension readonly createdatabaseifnotexist";
+    enable_load_extension createdatabaseifnotexist";
 
 const TLS_MODES: [(&str, TlsMode); 13] = [
     ("disable", TlsMode::Disable),
@@ -89,6 +91,7 @@ pub(super) fn apply(url: &mut Url, name: &str, value: &str) -> Result<(), Refusa
     }
     let text = Some(value.to_owned()).filter(|text| !text.is_empty());
     match (url.dialect, name.as_str()) {
+        (_, "readonly") => url.is_read_only = flag(value)?,
         (Dialect::Sqlite, _) => apply_sqlite(url, &name, value)?,
         (_, "user") => url.user = text,
         (_, "password") => url.password = text,
@@ -133,6 +136,11 @@ fn apply_mysql(url: &mut Url, name: &str, value: &str) -> Result<(), Refusal> {
         "connectiontimezone" | "servertimezone" => url.mysql.zone = Some(value.replace(' ', "+")),
         "zerodatetimebehavior" => url.mysql.zero_dates = choose(value, &ZERO_DATES)?,
         "tinyint1isbit" => url.mysql.is_tinyint_number = !flag(value)?,
+        "enabledtlsprotocols" | "tlsversions" | "enabledsslprotocolsuites" => {
+            if !value.split([',', ';', ' ']).any(|version| version == "TLSv1.2") {
+                return Err(Refusal::Because("must list TLSv1.2, because TLS 1.2 and 1.3 are both offered".to_owned()));
+            }
+        }
         _ if has(MYSQL_IGNORED, name) => {}
         _ => return Err(Refusal::Unknown),
     }

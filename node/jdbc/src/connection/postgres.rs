@@ -9,7 +9,7 @@ use tokio_postgres::{Client, Config, config::SslMode, types::Type};
 use twinfeed_connectors::{TaskContext, TaskError};
 
 use super::{
-    DbError, ErrorKind, Watch,
+    DbError, Dialect, ErrorKind, Watch,
     background::Background,
     tls::{Handshake, TlsFiles},
     url::{TlsMode, Url},
@@ -19,12 +19,11 @@ use super::{
 /// With the system's nine probes, a silent peer is given up after little more than a minute.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Fixes the settings that change how values are written, and describes the session.
-const PREPARE_SESSION: &str = "SELECT pg_catalog.pg_backend_pid(), \
-    pg_catalog.current_setting('transaction_read_only') = 'off', \
-    pg_catalog.set_config('search_path', COALESCE($1, pg_catalog.current_setting('search_path')), false), \
-    pg_catalog.set_config('DateStyle', 'ISO', false), pg_catalog.set_config('extra_float_digits', '3', false), \
-    pg_catalog.set_config('standard_conforming_strings', 'on', false)";
+const DESCRIBE_SESSION: &str =
+    "SELECT pg_catalog.pg_backend_pid(), pg_catalog.current_setting('transaction_read_only') = 'off'";
+/// Fixes how values are written.
+const FORMATS: &str =
+    "SET LOCAL DateStyle = 'ISO'; SET LOCAL extra_float_digits = 3; SET LOCAL standard_conforming_strings = on";
 
 /// A session has stalled if it has been idle for most of a probe interval, or has been transferring one statement's data for
 /// minutes.
@@ -32,10 +31,13 @@ const IS_WORKING: &str = "SELECT FROM pg_catalog.pg_stat_activity WHERE pid = $1
     state LIKE 'idle%' AND state_change < clock_timestamp() - interval '4 s' OR \
     wait_event_type = 'Client' AND state_change < clock_timestamp() - interval '2 min') IS NOT TRUE";
 
-/// A connection to PostgreSQL. Its session has the server's time zone and writes dates in ISO style.
+/// A connection to PostgreSQL. It changes no setting of its session, because a pooler lends that to other clients between
+/// transactions.
 pub(crate) struct Postgres {
     pub(crate) client: Client,
     pub(crate) watch: Watch,
+    /// The statements that apply the URL's settings until the end of the current transaction.
+    pub(crate) local_settings: String,
     _background: Background,
 }
 
@@ -76,11 +78,45 @@ impl Postgres {
     async fn open(endpoint: Endpoint) -> Result<(Self, bool), DbError> {
         let (client, background) = endpoint.log_in().await?;
         let url = Arc::clone(&endpoint.url);
-        let row = client.query_typed_one(PREPARE_SESSION, &[(&url.postgres.search_path, Type::TEXT)]).await;
-        let row = row.map_err(DbError::of_setup)?;
+        let row = client.query_typed_one(DESCRIBE_SESSION, &[]).await.map_err(DbError::of_setup)?;
+        let mut local_settings = FORMATS.to_owned();
+        if let Some(path) = &url.postgres.search_path {
+            let path = Dialect::Postgres.literal(path);
+            local_settings += &format!("; SELECT pg_catalog.set_config('search_path', {path}, true)");
+        }
+        // This finds an invalid setting now. The statements form a transaction of their own.
+        client.batch_execute(&local_settings).await.map_err(DbError::of_setup)?;
         let session = Session::Postgres(Arc::new(endpoint), row.try_get(0)?);
         let watch = Watch { session, socket_timeout: url.socket_timeout };
-        Ok((Self { client, watch, _background: background }, row.try_get(1)?))
+        Ok((Self { client, watch, local_settings, _background: background }, row.try_get(1)?))
+    }
+
+    /// Runs calls in a transaction that the statements `begin` start.
+    pub(crate) async fn in_transaction<T>(
+        &self,
+        begin: &str,
+        calls: impl Future<Output = Result<T, DbError>>,
+    ) -> Result<T, DbError> {
+        let all = async {
+            self.client.batch_execute(begin).await?;
+            let result = calls.await?;
+            self.client.batch_execute("COMMIT").await?;
+            Ok(result)
+        };
+        self.run_or_roll_back(all).await
+    }
+
+    /// Runs calls that belong to a transaction, and rolls it back if they fail.
+    pub(crate) async fn run_or_roll_back<T>(
+        &self,
+        calls: impl Future<Output = Result<T, DbError>>,
+    ) -> Result<T, DbError> {
+        let result = self.watch.run(calls).await;
+        // The connection is dropped after the other errors.
+        if result.as_ref().is_err_and(|error| error.kind != ErrorKind::Unavailable) {
+            self.watch.run(self.client.batch_execute("ROLLBACK")).await?;
+        }
+        result
     }
 }
 

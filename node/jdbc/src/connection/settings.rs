@@ -92,6 +92,8 @@ pub(crate) struct Settings {
     pub(crate) dialect: Dialect,
     /// The time zone of columns that have none.
     pub(crate) zone: TimeZone,
+    /// Whether `db.timezone` is set.
+    pub(crate) is_zone_given: bool,
     pub(crate) calendar: Calendar,
     pub(crate) table_types: Vec<TableType>,
     is_quoting: bool,
@@ -118,7 +120,8 @@ impl Settings {
         check_dialect(keys, dialect);
         let settings = Self {
             dialect: dialect.unwrap_or(Dialect::Postgres),
-            zone: read_zone(keys, url.as_ref().and_then(|url| url.mysql.zone.as_deref())),
+            zone: read_zone(keys),
+            is_zone_given: keys.is_given(&ZONE),
             calendar: if keys.text(&CALENDAR) == Some("LEGACY") { Calendar::Legacy } else { Calendar::Gregorian },
             table_types: read_table_types(keys),
             is_quoting: keys.flag(&AIVEN_QUOTE) & (keys.text(&QUOTE) == Some("always")),
@@ -141,6 +144,18 @@ impl Settings {
     /// Returns whether MySQL's `TINYINT(1)` is a boolean: with a `jdbc:mariadb:` URL, unless `tinyInt1isBit=false`.
     pub(crate) fn is_tinyint_boolean(&self) -> bool {
         self.url.as_ref().is_some_and(|url| url.mysql.is_mariadb_url && !url.mysql.is_tinyint_number)
+    }
+
+    /// Returns the zone in which a source's offsets hold local times: `db.timezone`, or else the zone that a MySQL URL names.
+    /// The URL's zone changes no value, as with MySQL's driver, but stored offsets depend on it.
+    pub(crate) fn offset_zone(&self) -> TimeZone {
+        let of_url = self.url.as_ref().and_then(|url| parse_zone(url.mysql.zone.as_deref()?));
+        of_url.filter(|_| !self.is_zone_given).unwrap_or_else(|| self.zone.clone())
+    }
+
+    /// Returns whether the URL has `readOnly=true`.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.url.as_ref().is_some_and(|url| url.is_read_only)
     }
 
     /// Returns MySQL's `zeroDateTimeBehavior`.
@@ -220,15 +235,10 @@ fn check_dialect(keys: &mut KeyReader<'_>, of_url: Option<Dialect>) {
     }
 }
 
-/// Reads `db.timezone`, whose default is the zone in a MySQL URL.
-fn read_zone(keys: &mut KeyReader<'_>, of_url: Option<&str>) -> TimeZone {
-    let of_url = of_url.filter(|name| !keys.is_given(&ZONE) && !name.eq_ignore_ascii_case("LOCAL"));
-    let name = of_url.or(keys.text(&ZONE)).unwrap_or_default();
+fn read_zone(keys: &mut KeyReader<'_>) -> TimeZone {
+    let name = keys.text(&ZONE).unwrap_or_default();
     parse_zone(name).unwrap_or_else(|| {
-        match of_url {
-            Some(_) => keys.error(URL.name, "the time zone in the URL is unknown", "Name the zone in db.timezone."),
-            None => keys.invalid(&ZONE, name, "Not a time zone such as Europe/Paris or +02:00"),
-        }
+        keys.invalid(&ZONE, name, "Not a time zone such as Europe/Paris or +02:00");
         TimeZone::UTC
     })
 }

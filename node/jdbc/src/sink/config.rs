@@ -1,6 +1,6 @@
 //! The keys of the sink, and their validation.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use twinfeed_connectors::{Key, KeyKind, KeyReader};
 
@@ -41,11 +41,13 @@ const AUTO_EVOLVE: Key = Key::new("auto.evolve", KeyKind::Flag, "Whether a missi
 const WHITELIST: Key =
     Key::new("fields.whitelist", KeyKind::List, "The fields of the value to write, besides the key; all if empty.");
 const BATCH_SIZE: Key = Key::new("batch.size", COUNT, "The maximum number of records in a transaction.").or("3000");
-const RETRIES: Key =
-    Key::new("max.retries", COUNT, "No effect: a task waits for its database, and does not retry a bad record.")
-        .or("10");
-const BACKOFF: Key =
-    Key::new("retry.backoff.ms", COUNT, "No effect: the node chooses the delay between attempts.").or("3000");
+const RETRIES: Key = Key::new(
+    "max.retries",
+    COUNT,
+    "How often a batch that violates a foreign key is written again, before its record is bad.",
+)
+.or("10");
+const BACKOFF: Key = Key::new("retry.backoff.ms", COUNT, "The delay before each of those attempts.").or("3000");
 const USES_DEFAULTS: Key =
     Key::new("replace.null.with.default", KeyKind::Flag, "Whether a null becomes the default of its field's schema.")
         .or("true");
@@ -126,6 +128,8 @@ pub(super) struct Config {
     pub(super) evolves: bool,
     pub(super) whitelist: Vec<Arc<str>>,
     pub(super) batch_size: usize,
+    pub(super) retries_max: i64,
+    pub(super) retry_delay: Duration,
     pub(super) uses_defaults: bool,
     pub(super) has_utc_dates: bool,
     pub(super) timestamp_fields: Vec<Arc<str>>,
@@ -143,8 +147,9 @@ impl Config {
     pub(super) fn read(keys: &mut KeyReader<'_>) -> Option<Self> {
         let errors = keys.errors.len();
         let settings = Settings::read(keys);
-        keys.number(&RETRIES);
-        keys.number(&BACKOFF);
+        if settings.as_ref().is_some_and(Settings::is_read_only) {
+            keys.error("connection.url", "a sink cannot write with readOnly=true", "Remove that parameter.");
+        }
         keys.flag(&TRIM_LOG);
         keys.flag(&HOLDLOCK);
         let operation = match keys.text(&INSERT_MODE) {
@@ -164,6 +169,8 @@ impl Config {
             evolves: keys.flag(&AUTO_EVOLVE),
             whitelist: names(keys, &WHITELIST),
             batch_size: keys.number(&BATCH_SIZE).unwrap_or(1).max(1) as usize,
+            retries_max: keys.number(&RETRIES).unwrap_or_default(),
+            retry_delay: Duration::from_millis(keys.number(&BACKOFF).unwrap_or_default() as u64),
             uses_defaults: keys.flag(&USES_DEFAULTS),
             has_utc_dates: keys.text(&DATE_ZONE) == Some("UTC"),
             timestamp_fields: names(keys, &TIMESTAMP_FIELDS),

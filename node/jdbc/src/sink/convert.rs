@@ -8,7 +8,9 @@ use serde_json::value::RawValue;
 use twinfeed_transform::data::{Decimal, Logical, Schema, Value};
 
 use super::{
+    coercion::{SQLITE_DIGITS_MAX, silent_change},
     config::Config,
+    logical,
     rows::Stored,
     table::ColumnType,
     time::{Moment, SECONDS_PER_DAY, write_date},
@@ -17,9 +19,9 @@ use crate::connection::Dialect;
 
 /// A smaller number in a date column counts days, as JsonConverter writes a date. It covers the year 9999.
 const DAYS_MAX: u64 = 3_000_000;
+const MILLIS_PER_DAY: i64 = SECONDS_PER_DAY * 1000;
+const END_OF_DAY: &str = "24:00:00";
 const YYYYMMDD: std::ops::Range<i64> = 10_000_000..100_000_000;
-/// The digits that survive SQLite's conversion of a decimal to a float.
-pub(super) const SQLITE_DIGITS_MAX: usize = 15;
 /// Up to here, a float represents every whole number.
 const EXACT_FLOAT_MAX: f64 = 9_007_199_254_740_992.0;
 
@@ -44,9 +46,32 @@ pub(super) struct Converter<'a> {
 
 impl Converter<'_> {
     pub(super) fn convert(&mut self, value: &Value, schema: Option<&Schema>, to: &ColumnType) -> Result<Stored, Unfit> {
+        let rewritten = match schema {
+            Some(schema) if *value != Value::Null => logical::rewrite(value, schema, to, self.config.dialect())?,
+            _ => None,
+        };
+        let stored = self.convert_plain(rewritten.as_ref().unwrap_or(value), schema, to)?;
+        match &stored {
+            Stored::Text(range) => silent_change(&self.text[range.clone()], to).map_or(Ok(stored), Err),
+            _ => Ok(stored),
+        }
+    }
+
+    fn convert_plain(&mut self, value: &Value, schema: Option<&Schema>, to: &ColumnType) -> Result<Stored, Unfit> {
         match (to, value) {
             (_, Value::Null) => Ok(Stored::Null),
-            (ColumnType::Text, _) => self.text_of(value, schema),
+            (ColumnType::NumericAffinity(inner), _) => self.convert_plain(value, schema, inner),
+            (ColumnType::Bits(_), _) => self.bits(value, schema),
+            (ColumnType::Year, _) => self.year(value, schema),
+            (ColumnType::Geometry, _) => self.bytes(value, schema),
+            (
+                ColumnType::Text
+                | ColumnType::Varchar(_)
+                | ColumnType::Labels(_)
+                | ColumnType::Point
+                | ColumnType::Interval,
+                _,
+            ) => self.text_of(value, schema),
             (ColumnType::Json, _) => self.json(value, schema),
             // SQLite has no type for times. The original connector writes them as milliseconds.
             (_, Value::Date(millis)) if self.is(Dialect::Sqlite) => Ok(Stored::Integer(*millis)),
@@ -154,6 +179,34 @@ impl Converter<'_> {
         unsigned.map(|number| self.print(number)).ok_or(NOT_WHOLE)
     }
 
+    fn bits(&mut self, value: &Value, schema: Option<&Schema>) -> Result<Stored, Unfit> {
+        match value {
+            Value::Boolean(_) => boolean(value),
+            _ if self.is(Dialect::Postgres) => self.text_of(value, schema),
+            // The source reads a BIT(n) as bytes, the most significant first.
+            Value::Bytes(bytes) => {
+                let number =
+                    bytes.iter().try_fold(0_u64, |number, byte| Some(number.checked_mul(256)? + u64::from(*byte)));
+                Ok(self.print(number.ok_or("has more than 64 bits")?))
+            }
+            _ => self.integer(value),
+        }
+    }
+
+    /// MySQL would take a number below 100 for a year of this century or the last.
+    fn year(&mut self, value: &Value, schema: Option<&Schema>) -> Result<Stored, Unfit> {
+        let year = match (value, schema.and_then(Schema::as_logical)) {
+            // The source reads a year as its first day.
+            (Value::Date(millis), Some(Logical::Date)) => {
+                let date = self.config.settings.calendar.date(millis.div_euclid(MILLIS_PER_DAY));
+                ((date.month, date.day) == (1, 1)).then_some(Stored::Integer(date.year))
+            }
+            (Value::Date(_), _) => None,
+            _ => self.integer(value).ok(),
+        };
+        year.filter(|year| matches!(year, Stored::Integer(0 | 1901..=2155))).ok_or("is not a year from 1901 to 2155")
+    }
+
     fn decimal(&mut self, value: &Value) -> Result<Stored, Unfit> {
         let start = self.text.len();
         match value {
@@ -241,7 +294,7 @@ impl Converter<'_> {
         let units_per_second = if self.is_timestamp { self.config.timestamp_units_per_second } else { 1000 };
         let count = match value {
             Value::Date(millis) if schema.and_then(Schema::as_logical) == Some(Logical::Date) => {
-                return Some(Moment::day(millis.div_euclid(SECONDS_PER_DAY * 1000), calendar));
+                return Some(Moment::day(millis.div_euclid(MILLIS_PER_DAY), calendar));
             }
             Value::Date(millis) => return Some(Moment::since_1970(*millis, 1000, calendar)),
             Value::String(text) => match Moment::parse(text) {
@@ -279,6 +332,14 @@ impl Converter<'_> {
                 _ => Err(NOT_A_TIME),
             };
         };
+        let is_time_of_day =
+            matches!(to, ColumnType::Time { .. }) && schema.and_then(Schema::as_logical) == Some(Logical::Time);
+        if is_time_of_day
+            && *value == Value::Date(MILLIS_PER_DAY)
+            && moment.in_zone(zone) == moment.in_zone(&TimeZone::UTC)
+        {
+            return Ok(self.push(END_OF_DAY));
+        }
         let has_zone = matches!(to, ColumnType::Time { has_zone: true } | ColumnType::Timestamp { has_zone: true });
         let moment = match to {
             _ if has_zone => moment.in_utc(zone),
@@ -311,6 +372,7 @@ impl Converter<'_> {
         }
         match schema.and_then(Schema::as_logical) {
             Some(Logical::Date) => write_date(moment.date(), self.text),
+            Some(Logical::Time) if millis == MILLIS_PER_DAY => self.text.push_str(END_OF_DAY),
             Some(Logical::Time) => moment.write_time(3, self.text),
             _ => {
                 write_date(moment.date(), self.text);

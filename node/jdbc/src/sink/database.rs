@@ -51,6 +51,11 @@ pub(super) trait Database: Send {
     /// Runs a statement that has no parameters.
     async fn execute(&mut self, statement: &str) -> Result<(), DbError>;
 
+    /// Runs a statement that creates or changes a table. No transaction may be open.
+    async fn define(&mut self, statement: &str) -> Result<(), DbError> {
+        self.execute(statement).await
+    }
+
     /// Returns the committed rows of the owner's connector, without waiting for locks on them.
     async fn claims(&mut self, owner: &Owner) -> Result<Vec<Claim>, DbError>;
 
@@ -68,6 +73,11 @@ pub(super) trait Database: Send {
 
     /// Writes a range of rows in the open transaction, as if one after another. An error may leave a part of them written.
     async fn write(&mut self, rows: &Arc<Rows>, range: Range<usize>) -> Result<(), DbError>;
+
+    /// Returns whether the error of a write has ended the transaction, as an SQLite trigger can.
+    async fn has_rolled_back(&mut self) -> Result<bool, DbError> {
+        Ok(false)
+    }
 
     /// Rolls back the transaction, if one is open.
     async fn roll_back(&mut self) -> Result<(), DbError> {

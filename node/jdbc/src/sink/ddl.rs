@@ -3,8 +3,9 @@
 use twinfeed_transform::data::{Logical, Schema, Type, Value};
 
 use super::{
+    coercion::SQLITE_DIGITS_MAX,
     config::Config,
-    convert::{Converter, SQLITE_DIGITS_MAX},
+    convert::Converter,
     fields::{Field, Input},
     rows::{Cell, write_hex},
     table::{ColumnType, Table, TableName, is_similar},
@@ -178,7 +179,7 @@ fn decimal_type(schema: &Schema, dialect: Dialect) -> (ColumnType, String) {
     }
 }
 
-/// Quotes a value, since a definition cannot have parameters. Each session fixes the meaning of a backslash.
+/// Quotes a value, since a definition cannot have parameters.
 fn literal(cell: Cell<'_>, dialect: Dialect) -> String {
     let mut scratch = String::new();
     match (cell, dialect) {
@@ -186,10 +187,6 @@ fn literal(cell: Cell<'_>, dialect: Dialect) -> String {
             write_hex(bytes, &mut scratch);
             format!("X'{scratch}'")
         }
-        _ => match cell.as_text(&mut scratch).map(|text| text.replace('\'', "''")) {
-            None => "NULL".to_owned(),
-            Some(text) if dialect == Dialect::MySql => format!("'{}'", text.replace('\\', "\\\\")),
-            Some(text) => format!("'{text}'"),
-        },
+        _ => cell.as_text(&mut scratch).map_or_else(|| "NULL".to_owned(), |text| dialect.literal(text)),
     }
 }

@@ -119,6 +119,10 @@ impl Shape {
         matches!(self.value, Form::Null)
     }
 
+    pub(super) fn has_schema(&self) -> bool {
+        matches!(self.value, Form::Struct(_) | Form::Text { has_schema: true })
+    }
+
     /// Replaces `inputs` with the parts of the record's value and then of its key. Returns false if it has another shape.
     pub(super) fn read<'a>(&self, record: &'a SinkRecord, config: &Config, inputs: &mut Vec<Input<'a>>) -> bool {
         inputs.clear();

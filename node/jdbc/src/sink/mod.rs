@@ -3,11 +3,13 @@
 //! A [`task`] turns a batch into [`rows`] by the columns of each [`target`], and writes them through a [`database`] in the
 //! transaction that advances its [`offsets`].
 
+mod coercion;
 mod config;
 mod convert;
 mod database;
 mod ddl;
 mod fields;
+mod logical;
 mod mysql;
 mod offsets;
 mod postgres;
@@ -67,7 +69,8 @@ impl Sink for JdbcSink {
         let database: Box<dyn Database> = match self.0.settings.connect(context, Access::Write).await? {
             Connection::Postgres(connection) => Box::new(connection),
             Connection::MySql(connection) => {
-                Box::new(mysql::Session::start(connection).await.map_err(|error| error.during("set up the session"))?)
+                let session = mysql::Session::start(connection, self.0.operation).await;
+                Box::new(session.map_err(|error| error.during("set up the session"))?)
             }
             Connection::Sqlite(connection) => Box::new(connection),
         };

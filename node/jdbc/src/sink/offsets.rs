@@ -35,7 +35,7 @@ pub(super) async fn open(
     let table = match database.describe(&name).await.map_err(unusable)? {
         Some(table) => table,
         None => {
-            let failure = match database.execute(&definition(&name, config.dialect())).await {
+            let failure = match database.define(&definition(&name, config.dialect())).await {
                 Ok(()) => DbError::new(ErrorKind::Blocked, "the user has no permission for it"),
                 Err(error) if error.kind == ErrorKind::Unavailable => return Err(unusable(error)),
                 Err(error) => error,

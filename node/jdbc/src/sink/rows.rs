@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 
-use super::table::{Column, Operation, Table};
+use super::table::{Column, Nullability, Operation, Table};
 
 /// A converted value. The texts of a batch share one buffer.
 #[derive(Debug, Clone, PartialEq)]
@@ -78,6 +78,8 @@ pub(super) struct Layout {
     pub(super) columns: Vec<usize>,
     /// The number of columns to set. An insert sets them all.
     pub(super) value_count: usize,
+    /// Whether a schema determines the columns, so that all records with that schema have the same.
+    pub(super) has_schema: bool,
 }
 
 impl Layout {
@@ -154,6 +156,20 @@ impl Rows {
             rest = &rest[count..];
         }
         runs
+    }
+
+    /// Explains a violated not-null constraint: returns the required column that the row's schema lacks, unless a null in the
+    /// row is to blame.
+    pub(super) fn column_that_schema_lacks<'a>(&self, row: &'a Row) -> Option<&'a Column> {
+        let layout = &*row.layout;
+        let is_refused =
+            |(column, value): (&Column, &Stored)| column.nullability != Nullability::Nullable && *value == Stored::Null;
+        let inserts = matches!(layout.operation, Operation::Insert | Operation::Upsert);
+        if !layout.has_schema || !inserts || layout.columns().zip(self.values_of(row)).any(is_refused) {
+            return None;
+        }
+        let omitted = layout.table.columns.iter().enumerate().filter(|(at, _)| !layout.columns.contains(at));
+        omitted.map(|(_, column)| column).find(|column| column.nullability == Nullability::Required)
     }
 
     fn values_of(&self, row: &Row) -> &[Stored] {

@@ -10,13 +10,15 @@ use super::{
     database::{CLAIM_COLUMNS, Claim, ClaimRow, Database, Owner},
     rows::{Cell, Rows, Run},
     statements::Statements,
-    table::{Column, ColumnType, Operation, Table, TableName},
+    table::{Column, ColumnType, Nullability, Operation, Table, TableName},
 };
 use crate::connection::{DbError, Dialect, Sqlite, TableType};
 
-const TABLE: &str =
-    "SELECT name, type = 'view' FROM sqlite_schema WHERE type IN ('table', 'view') AND name = ? COLLATE NOCASE";
-const COLUMNS: &str = "SELECT name, type, dflt_value IS NULL AND hidden = 0 FROM pragma_table_xinfo(?) ORDER BY cid";
+const TABLE: &str = "SELECT name, type = 'view', strict FROM pragma_table_list WHERE schema = 'main' AND name = ? COLLATE NOCASE \
+    AND name <> 'sqlite_schema'";
+/// A primary key of this type is the row id, which SQLite fills in.
+const COLUMNS: &str = "SELECT name, type, NOT \"notnull\", dflt_value IS NOT NULL OR hidden <> 0, pk > 0 AND type LIKE 'INTEGER' \
+    FROM pragma_table_xinfo(?) ORDER BY cid";
 
 #[async_trait]
 impl Database for Sqlite {
@@ -94,6 +96,10 @@ impl Database for Sqlite {
         self.run(move |connection| rows.runs(range).iter().try_for_each(|run| write(connection, run))).await
     }
 
+    async fn has_rolled_back(&mut self) -> Result<bool, DbError> {
+        self.run(|connection| Ok::<_, Error>(connection.is_autocommit())).await
+    }
+
     async fn roll_back(&mut self) -> Result<(), DbError> {
         self.run(|connection| if connection.is_autocommit() { Ok(()) } else { connection.execute_batch("ROLLBACK") })
             .await
@@ -101,12 +107,21 @@ impl Database for Sqlite {
 }
 
 fn describe(connection: &Connection, name: &str) -> Result<Option<Table>, Error> {
-    let found = connection.query_row(TABLE, [name], |row| <(String, bool)>::try_from(row)).optional()?;
-    let Some((name, is_view)) = found else { return Ok(None) };
+    // SQLite notices another connection's change of the schema only when it reads the file.
+    connection.query_row("SELECT COUNT(*) FROM sqlite_schema", [], |_| Ok(()))?;
+    let found = connection.query_row(TABLE, [name], |row| <(String, bool, bool)>::try_from(row)).optional()?;
+    let Some((name, is_view, is_strict)) = found else { return Ok(None) };
     let column = |row: &rusqlite::Row<'_>| {
-        let (name, declared, has_no_default): (String, String, bool) = row.try_into()?;
-        let is_null_by_default = has_no_default && !is_view;
-        Ok(Column { name, kind: column_type(&declared), cast: None, is_null_by_default, is_counter: false })
+        let (name, declared, is_nullable, has_default, is_row_id): (String, String, bool, bool, bool) =
+            row.try_into()?;
+        Ok(Column {
+            name,
+            kind: column_type(&declared, is_strict),
+            cast: None,
+            is_null_by_default: !has_default && !is_view,
+            nullability: Nullability::of(is_nullable, has_default || is_row_id),
+            is_counter: false,
+        })
     };
     let columns = connection.prepare(COLUMNS)?.query_map([&name], column)?.collect::<Result<_, _>>()?;
     let kind = if is_view { TableType::View } else { TableType::Table };
@@ -114,7 +129,7 @@ fn describe(connection: &Connection, name: &str) -> Result<Option<Table>, Error>
 }
 
 /// Follows SQLite's rules of affinity, and refines those types that it takes as numeric.
-fn column_type(declared: &str) -> ColumnType {
+fn column_type(declared: &str, is_strict: bool) -> ColumnType {
     let declared = declared.to_ascii_uppercase();
     let has = |words: &[&str]| words.iter().any(|word| declared.contains(word));
     match declared.as_str() {
@@ -124,11 +139,13 @@ fn column_type(declared: &str) -> ColumnType {
         _ if has(&["REAL", "FLOA", "DOUB"]) => ColumnType::Float,
         _ if has(&["NUM", "DEC"]) => ColumnType::Decimal,
         _ if has(&["BOOL"]) => ColumnType::Boolean,
-        _ if has(&["JSON"]) => ColumnType::Json,
+        _ if has(&["JSON"]) => ColumnType::NumericAffinity(Box::new(ColumnType::Json)),
         _ if has(&["DATETIME", "TIMESTAMP"]) => ColumnType::Timestamp { has_zone: false },
         "DATE" => ColumnType::Date,
         "TIME" => ColumnType::Time { has_zone: false },
-        _ => ColumnType::Any,
+        "" => ColumnType::Any,
+        "ANY" if is_strict => ColumnType::Any,
+        _ => ColumnType::NumericAffinity(Box::new(ColumnType::Any)),
     }
 }
 

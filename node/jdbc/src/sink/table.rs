@@ -75,7 +75,21 @@ pub(super) enum ColumnType {
     Decimal,
     /// Also every type that the database parses from text, such as a UUID or an enum.
     Text,
+    /// A text of at most this many characters.
+    Varchar(usize),
+    /// MySQL's `ENUM` or `SET`, with its definition.
+    Labels(String),
     Bytes,
+    /// A string of bits, with its length if that is fixed and known.
+    Bits(Option<usize>),
+    /// MySQL's spatial types.
+    Geometry,
+    /// PostgreSQL's `point`.
+    Point,
+    /// PostgreSQL's `interval`.
+    Interval,
+    /// MySQL's `YEAR`.
+    Year,
     Json,
     Date,
     Time {
@@ -87,6 +101,27 @@ pub(super) enum ColumnType {
     Array(Box<ColumnType>),
     /// A column of SQLite without a type.
     Any,
+    /// A column of SQLite that turns a text into a number if it looks like one.
+    NumericAffinity(Box<ColumnType>),
+}
+
+/// What happens to a row without a value for a column.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Nullability {
+    Nullable,
+    /// It refuses a null, and the database fills it in if a row leaves it out.
+    Defaulted,
+    Required,
+}
+
+impl Nullability {
+    pub(super) fn of(is_nullable: bool, has_default: bool) -> Self {
+        match (is_nullable, has_default) {
+            (true, _) => Self::Nullable,
+            (false, true) => Self::Defaulted,
+            (false, false) => Self::Required,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,6 +132,7 @@ pub(super) struct Column {
     pub(super) cast: Option<String>,
     /// Whether inserting null is the same as leaving the column out.
     pub(super) is_null_by_default: bool,
+    pub(super) nullability: Nullability,
     /// Whether the database numbers the rows in it: `GENERATED ALWAYS AS IDENTITY` or `AUTO_INCREMENT`.
     pub(super) is_counter: bool,
 }

@@ -10,6 +10,7 @@ use super::{
     convert::Converter,
     ddl,
     fields::{Field, Input, Shape},
+    logical,
     rows::{Layout, Row, Rows},
     table::{Operation, Table, TableName, is_similar},
 };
@@ -28,8 +29,8 @@ pub(super) enum Obstacle {
     Change(Vec<String>),
     /// An operator must create the table.
     NoTable,
-    /// An operator must change the table.
-    NoColumn(String),
+    /// An operator must change the table or the configuration.
+    Blocked(String),
 }
 
 /// The columns for the records of one shape.
@@ -117,6 +118,13 @@ impl Target {
         }
         for (field, column) in binding.fields.iter().zip(binding.layout.columns()) {
             let Input { value, schema } = &inputs[field.input];
+            if let Some(name) = logical::unknown_unit(value, *schema, &column.kind).filter(|_| !field.is_timestamp) {
+                return Err(Obstacle::Blocked(format!(
+                    "the field {} has the type {name}, whose unit is unknown; list it in timestamp.fields.list, or convert it \
+                     with the TimestampConverter transform",
+                    field.name
+                )));
+            }
             let mut converter = Converter { config, is_timestamp: field.is_timestamp, text: &mut rows.text };
             let unfit = |why| Obstacle::Rejected(format!("the value for the column {} {why}", column.name));
             rows.values.push(converter.convert(value, *schema, &column.kind).map_err(unfit)?);
@@ -169,7 +177,13 @@ impl Binding {
         matched.sort_by_key(|(_, field)| identifies(field));
         let (columns, fields): (Vec<_>, Vec<_>) = matched.into_iter().unzip();
         let value_count = fields.iter().filter(|field| !identifies(field)).count();
-        let layout = Arc::new(Layout { table: Arc::clone(table), operation, columns, value_count });
+        let layout = Arc::new(Layout {
+            table: Arc::clone(table),
+            operation,
+            columns,
+            value_count,
+            has_schema: shape.has_schema(),
+        });
         Ok(Self { shape, layout, fields, unmatched })
     }
 
@@ -177,7 +191,7 @@ impl Binding {
     fn check_unmatched(&self, inputs: &[Input<'_>], config: &Config) -> Result<(), Obstacle> {
         let table = &self.layout.table;
         let lacks = |field: &Field, remedy: &str| {
-            Err(Obstacle::NoColumn(format!("{} has no column for the field {}{remedy}", table.sql_name, field.name)))
+            Err(Obstacle::Blocked(format!("{} has no column for the field {}{remedy}", table.sql_name, field.name)))
         };
         match self.unmatched.iter().find(|field| field.is_key) {
             Some(key) if key.is_declared => return lacks(key, ", which is a key; add it, or correct pk.fields"),

@@ -73,7 +73,7 @@ impl Targets {
                 }
                 Err(Obstacle::Outdated) => drop(self.describe(database, topic).await?),
                 Err(Obstacle::Change(statements)) => self.change(database, topic, &statements).await?,
-                Err(Obstacle::NoColumn(text)) => return Err(TaskError::Blocked(text)),
+                Err(Obstacle::Blocked(text)) => return Err(TaskError::Blocked(text)),
                 Err(Obstacle::NoTable) => {
                     let (name, dots) = (&target.name, dots(topic, &target.name));
                     return Err(TaskError::Blocked(format!(
@@ -117,7 +117,7 @@ impl Targets {
     ) -> Result<(), TaskError> {
         let mut failure = DbError::new(ErrorKind::Blocked, "the change is not visible; check the user's permissions");
         for statement in statements {
-            if let Err(error) = database.execute(statement).await {
+            if let Err(error) = database.define(statement).await {
                 failure = error;
                 break;
             }

@@ -1,6 +1,6 @@
 //! A task: one transaction for each batch, and the search for the records that the database refuses.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use twinfeed_connectors::{Advance, Position, Rejected, SinkBatch, SinkTask, TaskContext, TaskError, TopicPartition};
@@ -25,6 +25,7 @@ enum Transaction {
 }
 
 pub(super) struct Task {
+    config: Arc<Config>,
     database: Box<dyn Database>,
     owner: Owner,
     targets: Targets,
@@ -32,6 +33,10 @@ pub(super) struct Task {
     /// Kept for its buffers, and shared with SQLite's thread during a write.
     rows: Arc<Rows>,
     transaction: Transaction,
+    /// Why the last batch has a bad record, if a foreign key is the reason.
+    foreign_key_violation: Option<String>,
+    /// How often a batch has been postponed since the last commit.
+    retries: i64,
 }
 
 impl Task {
@@ -41,9 +46,19 @@ impl Task {
         context: &TaskContext,
     ) -> Result<Self, TaskError> {
         let owner = offsets::open(&mut *database, &config, context).await?;
-        let targets = Targets::new(config, owner.table.clone());
+        let targets = Targets::new(Arc::clone(&config), owner.table.clone());
         let (partitions, rows) = Default::default();
-        Ok(Self { database, owner, targets, partitions, rows, transaction: Transaction::None })
+        Ok(Self {
+            config,
+            database,
+            owner,
+            targets,
+            partitions,
+            rows,
+            transaction: Transaction::None,
+            foreign_key_violation: None,
+            retries: 0,
+        })
     }
 
     async fn roll_back(&mut self) -> Result<(), TaskError> {
@@ -59,6 +74,7 @@ impl Task {
     async fn start(&mut self, batch: SinkBatch<'_>) -> Result<Vec<Rejected>, TaskError> {
         // Tables are changed outside the transaction, which MySQL would commit.
         self.roll_back().await?;
+        self.foreign_key_violation = None;
         let mut rows = Arc::into_inner(std::mem::take(&mut self.rows)).unwrap_or_default();
         let rejected = self.targets.convert(&mut *self.database, batch, &mut rows).await?;
         self.rows = Arc::new(rows);
@@ -80,31 +96,65 @@ impl Task {
         }
     }
 
+    async fn execute(&mut self, statement: &str) -> Result<(), TaskError> {
+        self.database.execute(statement).await.map_err(|error| error.during(WRITE))
+    }
+
     /// Writes the rows in ever smaller parts, in order, and returns those that the database refuses one by one.
-    async fn write_apart(&mut self, is_tolerant: bool) -> Result<Vec<Rejected>, DbError> {
-        let (count, mut rejected) = (self.rows.rows.len(), Vec::new());
+    async fn write_apart(&mut self, batch: SinkBatch<'_>) -> Result<Vec<Rejected>, TaskError> {
+        let count = self.rows.rows.len();
+        let (mut written, mut rejected) = (Vec::new(), Vec::new());
         let (mut start, mut size) = (0, count.div_ceil(2));
-        self.database.execute("SAVEPOINT part").await?;
+        self.execute("SAVEPOINT part").await?;
         while start < count {
             let part = start..count.min(start + size);
             let Err(error) = self.database.write(&self.rows, part.clone()).await else {
-                self.database.execute("RELEASE SAVEPOINT part; SAVEPOINT part").await?;
+                self.execute("RELEASE SAVEPOINT part; SAVEPOINT part").await?;
                 (start, size) = (part.end, part.len() * 2);
+                written.push(part);
                 continue;
             };
             if error.kind != ErrorKind::Record {
-                return Err(error);
+                return Err(error.during(WRITE));
             }
-            self.database.execute("ROLLBACK TO SAVEPOINT part").await?;
+            self.undo_part(batch.advances, &written).await?;
             size = part.len().div_ceil(2);
             if part.len() == 1 {
-                let row = &self.rows.rows[start];
-                rejected
-                    .push(Rejected { index: row.record, reason: format!("{}: {error}", row.layout.table.sql_name) });
-                start = if is_tolerant { part.end } else { count };
+                rejected.push(self.reject(start, &error)?);
+                start = if batch.is_tolerant { part.end } else { count };
             }
         }
         Ok(rejected)
+    }
+
+    /// Returns to the state after the parts that were written.
+    async fn undo_part(&mut self, advances: &[Advance], written: &[Range<usize>]) -> Result<(), TaskError> {
+        if !self.database.has_rolled_back().await.map_err(|error| error.during(WRITE))? {
+            return self.execute("ROLLBACK TO SAVEPOINT part").await;
+        }
+        self.begin(advances).await?;
+        for part in written {
+            self.database.write(&self.rows, part.clone()).await.map_err(|error| error.during(WRITE))?;
+        }
+        self.execute("SAVEPOINT part").await
+    }
+
+    /// Blames a row's record for an error, unless no record with its schema could succeed.
+    fn reject(&mut self, row: usize, error: &DbError) -> Result<Rejected, TaskError> {
+        let row = &self.rows.rows[row];
+        let table = &row.layout.table.sql_name;
+        if let Some(column) = self.rows.column_that_schema_lacks(row).filter(|_| error.violates_not_null()) {
+            return Err(TaskError::Blocked(format!(
+                "{table} requires the column {}, and the records' schema has no such field; give the column a default, \
+                 or add the field with the InsertField transform",
+                column.name
+            )));
+        }
+        let reason = format!("{table}: {error}");
+        if error.violates_foreign_key() {
+            self.foreign_key_violation.get_or_insert_with(|| reason.clone());
+        }
+        Ok(Rejected { index: row.record, reason })
     }
 }
 
@@ -124,7 +174,7 @@ impl SinkTask for Task {
                 // No record is blamed for a column whose type or default has changed.
                 self.targets.forget();
                 rejected = self.start(batch).await?;
-                rejected.extend(self.write_apart(batch.is_tolerant).await.map_err(|error| error.during(WRITE))?);
+                rejected.extend(self.write_apart(batch).await?);
                 rejected.sort_by_key(|it| it.index);
             }
             Err(error) => return Err(error.during(WRITE)),
@@ -137,6 +187,17 @@ impl SinkTask for Task {
         Ok(rejected)
     }
 
+    /// The row that a foreign key refers to may be on its way, through another task or connector.
+    async fn postpone(&mut self) -> Result<Option<(Duration, String)>, TaskError> {
+        let retries_max = self.config.retries_max;
+        let Some(violation) = self.foreign_key_violation.take().filter(|_| self.retries < retries_max) else {
+            return Ok(None);
+        };
+        self.roll_back().await?;
+        self.retries += 1;
+        Ok(Some((self.config.retry_delay, format!("{violation}; retry {} of {retries_max} follows", self.retries))))
+    }
+
     async fn commit(&mut self) -> Result<(), TaskError> {
         match self.transaction {
             Transaction::None => return Ok(()),
@@ -144,6 +205,7 @@ impl SinkTask for Task {
             Transaction::Complete => self.transaction = Transaction::Incomplete,
         }
         self.database.execute("COMMIT").await.map_err(|error| error.during("commit"))?;
+        self.retries = 0;
         self.transaction = Transaction::None;
         Ok(())
     }

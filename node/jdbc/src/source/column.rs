@@ -20,6 +20,8 @@ pub(super) enum Kind {
     Integer(Type),
     Float32,
     Float64,
+    /// An amount that arrives as digits, and becomes a float64 only if that has the same digits.
+    Money,
     Text,
     Bytes,
     /// The precision is 0 if the column has none.
@@ -134,7 +136,7 @@ impl Formats {
             Kind::Boolean => Schema::new(Type::Boolean),
             Kind::Integer(width) => Schema::new(*width),
             Kind::Float32 => Schema::new(Type::Float32),
-            Kind::Float64 => Schema::new(Type::Float64),
+            Kind::Float64 | Kind::Money => Schema::new(Type::Float64),
             Kind::Text => Schema::new(Type::String),
             Kind::Bytes => Schema::new(Type::Bytes),
             Kind::Decimal { precision, scale } => {

@@ -7,7 +7,7 @@ use twinfeed_transform::JavaRegex;
 
 use super::{
     column::{Formats, Granularity, NumericMapping, TimeForm},
-    keys,
+    keys, query,
     selection::{Selection, Table},
     time::Zone,
 };
@@ -85,6 +85,8 @@ pub(super) struct Config {
     pub(super) table_interval: Duration,
     pub(super) batch_rows: usize,
     pub(super) formats: Formats,
+    /// The zone in which offsets hold the values of a column that has none.
+    pub(super) offset_zone: Zone,
     /// As SQL spells it.
     pub(super) isolation: Option<String>,
 }
@@ -97,8 +99,9 @@ impl Config {
         let name = reader.text(&keys::MODE).unwrap_or("bulk");
         let mode = Mode { has_time: name.starts_with("timestamp"), has_id: name.ends_with("incrementing") };
         check_combinations(reader, mode);
-        let (suffix, page_rows) = read_suffix(reader, mode);
-        let query = read_query(reader);
+        let dialect = settings.as_ref().map_or(Dialect::Postgres, |settings| settings.dialect);
+        let (suffix, page_rows) = read_suffix(reader, mode, dialect);
+        let query = read_query(reader, dialect);
         let topic_prefix = read_topic_prefix(reader, query.is_some());
         let selection = Selection::read(reader, settings.as_ref());
         let id_column = read_column_names(reader, &keys::ID_COLUMN, &keys::ID_MAPPING);
@@ -124,6 +127,7 @@ impl Config {
             batch_rows: reader.number(&keys::BATCH_ROWS).unwrap_or_default() as usize,
             isolation: read_isolation(reader),
             formats: read_formats(reader, settings.as_ref()?),
+            offset_zone: Zone::new(settings.as_ref()?.offset_zone()),
             settings: settings?,
         };
         (reader.errors.len() == errors).then_some(config)
@@ -159,17 +163,28 @@ fn check_combinations(reader: &mut KeyReader<'_>, mode: Mode) {
     }
 }
 
-fn read_query(reader: &mut KeyReader<'_>) -> Option<Query> {
+fn read_query(reader: &mut KeyReader<'_>, dialect: Dialect) -> Option<Query> {
     let key = [keys::QUERY, keys::MASKED_QUERY].into_iter().find(|key| reader.is_given(key))?;
-    Some(Query { text: without_semicolon(reader.text(&key)?).to_owned(), is_secret: key == keys::MASKED_QUERY })
+    let text = read_sql(reader, &key, dialect)?;
+    if !reader.is_unresolved(key.name) && !query::is_select(text, dialect) {
+        let message = "the query must be a SELECT, because it is run as a subquery";
+        reader.error(key.name, message, "Select from a view or a function instead of calling a procedure.");
+    }
+    Some(Query { text: text.to_owned(), is_secret: key == keys::MASKED_QUERY })
 }
 
-fn without_semicolon(text: &str) -> &str {
-    text.trim_end_matches(|it: char| it == ';' || it.is_whitespace())
+/// Reads a key that holds SQL, without the semicolon at its end.
+fn read_sql<'a>(reader: &mut KeyReader<'a>, key: &Key, dialect: Dialect) -> Option<&'a str> {
+    let text = reader.text(key)?;
+    let statement = query::only_statement(text, dialect);
+    if statement.is_none() && !reader.is_unresolved(key.name) {
+        reader.error(key.name, "only one statement is allowed", "Remove what follows the semicolon.");
+    }
+    statement.or(Some(text))
 }
 
-fn read_suffix(reader: &mut KeyReader<'_>, mode: Mode) -> (Option<String>, Option<u64>) {
-    let text = reader.text(&keys::SUFFIX).map(without_semicolon);
+fn read_suffix(reader: &mut KeyReader<'_>, mode: Mode, dialect: Dialect) -> (Option<String>, Option<u64>) {
+    let text = read_sql(reader, &keys::SUFFIX, dialect);
     let Some(text) = text.filter(|_| !reader.is_unresolved(keys::SUFFIX.name)) else { return (None, None) };
     if mode.is_bulk() {
         return (Some(text.to_owned()), None);

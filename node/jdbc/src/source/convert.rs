@@ -10,6 +10,7 @@ use super::{
     column::{Formats, Kind, TimeForm},
     time::{self, DAY, INFINITE},
 };
+use crate::connection::Calendar;
 
 /// How much of a value a dead letter shows.
 const SHOWN_BYTES_MAX: usize = 16 << 10;
@@ -94,15 +95,13 @@ pub(super) fn convert(cell: &Cell<'_>, kind: &Kind, formats: &Formats) -> Result
             let number = text(digits)?.parse().ok().filter(|number: &f64| number.is_finite());
             Value::Float64(number.ok_or("is not a finite number")?)
         }
+        (Kind::Money, Cell::Bytes(digits)) => money(text(digits)?)?,
         (Kind::Bytes, Cell::Bytes(bytes)) => Value::Bytes(Arc::new(Bytes::copy_from_slice(bytes))),
         (Kind::Decimal { scale, .. }, Cell::Bytes(digits)) => decimal(text(digits)?, *scale)?,
         (Kind::Decimal { scale, .. }, Cell::Integer(number)) => decimal(&number.to_string(), *scale)?,
         (Kind::Decimal { scale, .. }, Cell::Float(number)) => decimal(&number.to_string(), *scale)?,
-        (Kind::Date, Cell::Date(days)) => Value::Date(in_calendar(*days, formats) * (DAY / 1000)),
-        (Kind::Time, Cell::Time { time, is_local }) => {
-            let time = if *is_local { formats.zone.instant(*time) } else { *time };
-            Value::Date(if time == DAY { time } else { time.rem_euclid(DAY) } / 1000)
-        }
+        (Kind::Date, Cell::Date(days)) => Value::Date(in_calendar(*days, formats)? * (DAY / 1000)),
+        (Kind::Time, Cell::Time { time, is_local }) => time_of_day(*time, *is_local, formats)?,
         (Kind::Timestamp { .. }, Cell::Timestamp { time, is_local }) => timestamp(*time, *is_local, formats)?,
         (Kind::Array(element), Cell::Array(cells)) => {
             let values: Result<_, _> = cells.iter().map(|cell| convert(cell, element, formats)).collect();
@@ -146,9 +145,33 @@ fn decimal(text: &str, scale: i32) -> Result<Value, &'static str> {
     Ok(Value::Decimal(Arc::new(decimal)))
 }
 
+fn money(digits: &str) -> Result<Value, &'static str> {
+    let number: f64 = digits.parse().or(Err(WRONG_TYPE))?;
+    let scale = digits.split_once('.').map_or(0, |(_, fraction)| fraction.len()) as i32;
+    if decimal(&number.to_string(), scale) != decimal(digits, scale) {
+        return Err("has more digits than a float64; cast it to numeric in a query");
+    }
+    Ok(Value::Float64(number))
+}
+
+/// The end of the day, 24:00:00, differs from its start only in UTC.
+fn time_of_day(time: i64, is_local: bool, formats: &Formats) -> Result<Value, &'static str> {
+    let in_utc = if is_local { formats.zone.instant(time) } else { time };
+    match (is_local && time == DAY, in_utc) {
+        (true, DAY) => Ok(Value::Date(DAY / 1000)),
+        (true, _) => Err("is 24:00:00, which has no equal in UTC; cast it to text in a query"),
+        (false, _) => Ok(Value::Date(in_utc.rem_euclid(DAY) / 1000)),
+    }
+}
+
 /// Returns the day that has the same date in `date.calendar.system`.
-fn in_calendar(days: i64, formats: &Formats) -> i64 {
-    if days >= 0 { days } else { formats.calendar.days(crate::connection::Calendar::Gregorian.date(days)) }
+fn in_calendar(days: i64, formats: &Formats) -> Result<i64, &'static str> {
+    if days >= 0 {
+        return Ok(days);
+    }
+    let date = Calendar::Gregorian.date(days);
+    let same = Some(formats.calendar.days(date)).filter(|days| formats.calendar.date(*days) == date);
+    same.ok_or("is one of the days in 1582 that Java's calendar lacks; set date.calendar.system=PROLEPTIC_GREGORIAN")
 }
 
 fn timestamp(time: i64, is_local: bool, formats: &Formats) -> Result<Value, &'static str> {
@@ -156,16 +179,16 @@ fn timestamp(time: i64, is_local: bool, formats: &Formats) -> Result<Value, &'st
         return Err("is infinite, or too far in the future");
     }
     let is_nanos = formats.granularity.is_nanos;
-    let instant = || {
+    let instant = || -> Result<i64, &'static str> {
         let days = time.div_euclid(DAY);
-        let time = time + (in_calendar(days, formats) - days) * DAY;
-        if is_local { formats.zone.instant(time) } else { time }
+        let time = time + (in_calendar(days, formats)? - days) * DAY;
+        Ok(if is_local { formats.zone.instant(time) } else { time })
     };
-    let units = || i128::from(instant()) * if is_nanos { 1000 } else { 1 };
+    let units = |micros: i64| i128::from(micros) * if is_nanos { 1000 } else { 1 };
     Ok(match formats.granularity.form {
-        TimeForm::Logical => Value::Date(instant().div_euclid(1000)),
-        TimeForm::Number => Value::Int64(units().try_into().or(Err(OUT_OF_RANGE))?),
-        TimeForm::Digits => Value::string(units().to_string()),
+        TimeForm::Logical => Value::Date(instant()?.div_euclid(1000)),
+        TimeForm::Number => Value::Int64(units(instant()?).try_into().or(Err(OUT_OF_RANGE))?),
+        TimeForm::Digits => Value::string(units(instant()?).to_string()),
         TimeForm::Iso => {
             let local = if is_local { time } else { formats.zone.local(time) };
             Value::string(time::print(local) + if is_nanos { "000" } else { "" })

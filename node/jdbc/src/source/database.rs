@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 
 use super::{
+    clock::DatabaseTime,
     offset::Offset,
     plan::{Description, Input, Plan, Row},
     selection::{Selection, Table},
@@ -15,11 +16,24 @@ use crate::connection::DbError;
 const CHUNK_ROWS_MAX: usize = 256;
 const CHUNK_BYTES_MAX: usize = 256 << 10;
 
+/// Why a table cannot be read now.
+pub(super) enum Trouble {
+    Database(DbError),
+    /// The configuration or the offset does not suit it.
+    Unsuitable(String),
+}
+
+impl From<DbError> for Trouble {
+    fn from(error: DbError) -> Self {
+        Self::Database(error)
+    }
+}
+
 /// The highest value of a table's leading key column at some moment. It is read up to once no lower one can still appear.
 pub(super) struct Mark {
     pub(super) last: i64,
     pub(super) taken: Instant,
-    /// The PostgreSQL transactions that could still add a lower one. None until they are listed.
+    /// The PostgreSQL transactions that could still add a lower one. None until the database has been asked for them.
     pub(super) holders: Option<Vec<Holder>>,
 }
 
@@ -48,8 +62,7 @@ pub(super) trait Database: Send {
 
     async fn describe(&mut self, input: &Input) -> Result<Description, DbError>;
 
-    /// Returns the database's current time, in microseconds since 1970.
-    async fn now(&mut self) -> Result<i64, DbError>;
+    async fn time(&mut self) -> Result<DatabaseTime, DbError>;
 
     /// Runs a statement that selects one time or id.
     async fn key(&mut self, statement: String) -> Result<Option<i64>, DbError>;

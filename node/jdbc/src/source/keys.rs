@@ -10,7 +10,7 @@ const POSITIVE: KeyKind = KeyKind::Number { min: 1, max: i32::MAX as i64 };
 /// About 30,000 years, so that sums of times in microseconds cannot overflow.
 const SPAN_MS: i64 = 1_000_000_000_000_000;
 const DURATION: KeyKind = KeyKind::Number { min: 0, max: SPAN_MS };
-const INSTANT: KeyKind = KeyKind::Number { min: -SPAN_MS, max: SPAN_MS };
+const SIGNED_SPAN: KeyKind = KeyKind::Number { min: -SPAN_MS, max: SPAN_MS };
 
 pub(super) const MODE: Key = Key::new(
     "mode",
@@ -59,12 +59,12 @@ pub(super) const VALIDATE_NON_NULL: Key = Key::new(
 .or("true");
 pub(super) const INITIAL_TIME: Key = Key::new(
     "timestamp.initial",
-    INSTANT,
+    SIGNED_SPAN,
     "Where a table without an offset starts, in milliseconds since 1970; -1 is the database's current time.",
 );
 pub(super) const AIVEN_INITIAL_TIME: Key = Key::new(
     "timestamp.initial.ms",
-    INSTANT,
+    SIGNED_SPAN,
     "Aiven's key: where a table without an offset starts, in milliseconds since 1970.",
 );
 pub(super) const INITIAL_ID: Key = Key::new(
@@ -73,7 +73,7 @@ pub(super) const INITIAL_ID: Key = Key::new(
     "Aiven's key: the id after which a table without an offset starts.",
 );
 pub(super) const DELAY: Key =
-    Key::new("timestamp.delay.interval.ms", DURATION, "How old a row's timestamp must be before the row is read.")
+    Key::new("timestamp.delay.interval.ms", SIGNED_SPAN, "How old a row's timestamp must be before the row is read.")
         .or("0");
 pub(super) const WAIT: Key = Key::new(
     "twinfeed.wait.for.transactions",

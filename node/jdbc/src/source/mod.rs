@@ -4,16 +4,20 @@
 //! can still appear below it, and reads up to that horizon in pages. A page is streamed, so its size does not affect memory.
 
 mod batch;
+mod bulk;
+mod clock;
 mod column;
 mod config;
 mod convert;
 mod database;
 mod keys;
+mod marks;
 mod mysql;
 mod offset;
 mod outbox;
 mod plan;
 mod postgres;
+mod query;
 mod reader;
 mod selection;
 mod sql;
@@ -65,7 +69,7 @@ impl Source for JdbcSource {
     async fn open(&self, context: &TaskContext, offsets: &[SourceOffset]) -> Result<Box<dyn SourceTask>, TaskError> {
         let config = Arc::clone(&self.0);
         let opened = match config.settings.connect(context, Access::Read).await? {
-            Connection::Postgres(connection) => postgres::open(connection, &config).await,
+            Connection::Postgres(connection) => Ok(postgres::open(connection, &config)),
             Connection::MySql(connection) => mysql::open(connection, &config).await,
             Connection::Sqlite(connection) => Ok(sqlite::open(connection)),
         };

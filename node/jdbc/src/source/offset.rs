@@ -3,7 +3,7 @@
 use serde_json::Value;
 use twinfeed_connectors::JsonObject;
 
-use super::{config::Config, selection::Table, time::SECOND};
+use super::{bulk, config::Config, selection::Table, time::SECOND};
 
 const ID: &str = "incrementing";
 const MILLIS: &str = "timestamp";
@@ -85,6 +85,9 @@ fn object(members: &[(&str, &str)]) -> JsonObject {
 
 /// Checks an offset that an operator wants to set.
 pub(super) fn check(config: &Config, partition: &JsonObject, json: &JsonObject) -> Result<(), String> {
+    if config.mode.is_bulk() && bulk::is_partition(partition) {
+        return Ok(());
+    }
     let name = partition.get("table").and_then(Value::as_str).unwrap_or_default();
     let forms = [object(&[("protocol", "1"), ("table", name)]), object(&[("table", name)])];
     if config.query.is_some() {

@@ -6,12 +6,13 @@ use twinfeed_transform::data::{Field, Schema, Type, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
+    clock::{Clocks, DatabaseTime},
     column::{Column, Kind},
     config::Config,
     convert::{Cell, convert},
     offset::{Offset, Tie},
     selection::Table,
-    time::SECOND,
+    time::{HOUR, SECOND},
 };
 use crate::connection::{DbError, Dialect, ErrorKind, TableType};
 
@@ -181,7 +182,7 @@ impl Plan {
 
     /// Returns the offset after a row. `rows` counts the rows with its key, unless no further row has its time and id.
     pub(super) fn offset(&self, key: Key, rows: Option<i64>) -> Offset {
-        let zone = &self.config.formats.zone;
+        let zone = &self.config.offset_zone;
         let instant = if self.is_time_local { zone.instant(key.time) } else { key.time };
         let gap = if self.is_time_local { zone.local(instant) - key.time } else { 0 };
         Offset {
@@ -194,7 +195,7 @@ impl Plan {
 
     /// Returns the key that an offset stands for.
     pub(super) fn key(&self, offset: &Offset) -> Key {
-        let local = |time| self.config.formats.zone.local(time).saturating_sub(i64::from(offset.gap_seconds) * SECOND);
+        let local = |time| self.config.offset_zone.local(time).saturating_sub(i64::from(offset.gap_seconds) * SECOND);
         let time = offset.time.filter(|_| self.time.is_some());
         Key {
             time: time.map_or(0, |time| if self.is_time_local { local(time) } else { time }),
@@ -203,9 +204,20 @@ impl Plan {
         }
     }
 
-    /// Returns the lowest value that the time column can be given from an instant on.
-    pub(super) fn lowest_time(&self, instant: i64) -> i64 {
-        if self.is_time_local { self.config.formats.zone.lowest_local(instant) } else { instant }
+    /// Returns the clocks that the time column may follow.
+    pub(super) fn clocks(&self, time: DatabaseTime) -> Clocks {
+        if self.is_time_local {
+            Clocks::of_local_times(time, &self.config.offset_zone, self.config.settings.is_zone_given)
+        } else {
+            Clocks::of_instants(time)
+        }
+    }
+
+    /// Returns the lowest value that a transaction or statement can give the time column, if it starts at an instant. The
+    /// column may round to whole seconds, and the session may be in any zone. Returns None in incrementing mode.
+    pub(super) fn lowest_time(&self, start: i64) -> Option<i64> {
+        const WESTERNMOST_ZONE: i64 = -12 * HOUR;
+        self.time.as_ref().map(|_| start - SECOND + if self.is_time_local { WESTERNMOST_ZONE } else { 0 })
     }
 }
 

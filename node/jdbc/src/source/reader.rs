@@ -7,14 +7,16 @@ use twinfeed_connectors::{JsonObject, Polled, SourceOffset, TaskError};
 
 use super::{
     batch::{Batcher, Records, Shape},
+    bulk::Schedule,
+    clock::SETTLING_TIME,
     config::{Config, InitialTime},
-    database::{Database, Horizon, Mark},
+    database::{Database, Horizon, Mark, Trouble},
+    marks::MarkFinder,
     offset::{Offset, Tie},
     outbox::Outbox,
     plan::{Input, Plan},
     selection::Table,
     sql,
-    time::SECOND,
 };
 use crate::connection::{DbError, Dialect, ErrorKind};
 
@@ -32,19 +34,6 @@ const HELD_QUIETLY: Duration = Duration::from_secs(1);
 /// The bounds of the delay after a failure.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
-/// Why a table cannot be read now.
-pub(super) enum Trouble {
-    Database(DbError),
-    /// The configuration does not suit it.
-    Unsuitable(String),
-}
-
-impl From<DbError> for Trouble {
-    fn from(error: DbError) -> Self {
-        Self::Database(error)
-    }
-}
-
 /// The state of the task's other tables, which each batch reports too.
 pub(super) struct Surroundings<'a> {
     pub(super) outbox: &'a Outbox,
@@ -59,11 +48,14 @@ pub(super) struct Reader {
     label: String,
     pub(super) partition: JsonObject,
     pub(super) offset: Offset,
-    /// Whether the offset has changed since the last batch.
+    /// Only in bulk mode, where it takes the place of the offset.
+    schedule: Option<Schedule>,
+    /// Whether the offset or the schedule has changed since the last batch.
     is_offset_new: bool,
     notices: Vec<String>,
     /// With the time of its description.
     shape: Option<(Shape, Instant)>,
+    marks: MarkFinder,
     mark: Option<Mark>,
     /// The horizon up to which it is being read.
     reading_to: Option<i64>,
@@ -89,9 +81,11 @@ impl Reader {
             config: Arc::clone(config),
             partition,
             offset,
+            schedule: None,
             is_offset_new: false,
             notices: Vec::new(),
             shape: None,
+            marks: MarkFinder::default(),
             mark: None,
             reading_to: None,
             reached: None,
@@ -103,13 +97,28 @@ impl Reader {
         }
     }
 
+    /// Makes a reader in bulk mode continue its schedule.
+    pub(super) fn with_schedule(self, schedule: Schedule) -> Self {
+        let due = Instant::now() + schedule.delay(self.config.poll_interval, now_ms());
+        Self { due, schedule: Some(schedule), ..self }
+    }
+
     /// Returns what keeps it from being read.
     pub(super) fn obstacle(&self) -> Option<String> {
-        self.failure.as_ref().map(TaskError::to_string).or_else(|| self.waiting.clone())
+        let has_given_up = self.schedule.as_ref().is_some_and(Schedule::has_given_up) && self.due > Instant::now();
+        let incomplete = has_given_up.then_some(
+            "was interrupted twice or more, so its copy is incomplete until the next poll; restart the connector to poll now",
+        );
+        let predicate = self.marks.obstacle.as_deref().or(incomplete);
+        let failure = self.failure.as_ref().map(TaskError::to_string);
+        failure.or_else(|| self.waiting.clone()).or_else(|| Some(format!("{} {}", self.label, predicate?)))
     }
 
     /// Returns why rows could be skipped.
     pub(super) fn caveat(&self) -> Option<String> {
+        if let Some(predicate) = &self.marks.caveat {
+            return Some(format!("{} {predicate}", self.label));
+        }
         let why = self.shape.as_ref()?.0.plan.caveat.as_ref()?;
         Some(format!("{} may have rows skipped: {why}", self.label))
     }
@@ -164,62 +173,33 @@ impl Reader {
         Ok(plan)
     }
 
-    async fn find_horizon(&mut self, database: &mut dyn Database, plan: &Plan) -> Result<Option<i64>, DbError> {
+    async fn find_horizon(&mut self, database: &mut dyn Database, plan: &Plan) -> Result<Option<i64>, Trouble> {
         if self.mark.is_none() {
             (self.waiting, self.reached) = (None, None);
-            self.mark = self.take_mark(database, plan).await?;
+            // A restart must not choose a later time.
+            let starts_now = self.offset.time.is_none() && self.config.initial_time == Some(InitialTime::Now);
+            let last = self.marks.find(database, plan, &mut self.offset).await?;
+            self.is_offset_new |= starts_now && self.offset.time.is_some();
+            self.mark = last.map(|last| Mark { last, taken: Instant::now(), holders: None });
         }
         let Some(mark) = &mut self.mark else {
             self.due = Instant::now() + self.config.poll_interval;
             return Ok(None);
         };
+        let settled = mark.taken + if self.config.mode.has_time { SETTLING_TIME } else { Duration::ZERO };
+        if Instant::now() < settled {
+            self.due = settled;
+            return Ok(None);
+        }
         let horizon = if self.config.waits_for_transactions {
             database.horizon(plan, &self.offset, mark).await?
         } else {
             Horizon { last: Some(mark.last), held_by: None }
         };
-        let held = mark.taken.elapsed();
-        let holder = horizon.held_by.filter(|_| held >= HELD_QUIETLY);
+        let holder = horizon.held_by.filter(|_| settled.elapsed() >= HELD_QUIETLY);
         self.waiting = holder.map(|holder| format!("{} is held back by {holder}", self.label));
-        self.due = Instant::now() + (held / 4).clamp(RECHECK.0, RECHECK.1);
+        self.due = Instant::now() + (mark.taken.elapsed() / 4).clamp(RECHECK.0, RECHECK.1);
         Ok(horizon.last.filter(|last| Some(*last) > self.reached))
-    }
-
-    /// Returns a mark if the table has unread rows.
-    async fn take_mark(&mut self, database: &mut dyn Database, plan: &Plan) -> Result<Option<Mark>, DbError> {
-        let now = if self.config.mode.has_time { Some(database.now().await?) } else { None };
-        self.start(now);
-        let end = now.map(|now| {
-            // A row's time is taken shortly before the row can be seen, and may be cut to a whole second.
-            let end = now - self.config.delay_us - SECOND;
-            plan.lowest_time(if self.config.settings.dialect == Dialect::Postgres { end } else { end - end % SECOND })
-        });
-        let Some(last) = database.key(sql::highest(plan, &self.offset, end)).await? else { return Ok(None) };
-        if let Some(id) = self.offset.id.filter(|_| end.is_none()) {
-            if last < id {
-                let text = "lower ids are not read; if its ids have started again, reset the offset";
-                self.waiting = Some(format!("{} ends at id {last}, below its offset {id}, and {text}", self.label));
-            }
-            if last < id || (last == id && self.offset.tie.is_none()) {
-                return Ok(None);
-            }
-        }
-        Ok(Some(Mark { last, taken: Instant::now(), holders: None }))
-    }
-
-    /// Applies the initial time and id to a table without an offset.
-    fn start(&mut self, now: Option<i64>) {
-        if self.offset != Offset::default() {
-            return;
-        }
-        self.offset.id = self.config.initial_id;
-        self.offset.time = match self.config.initial_time {
-            Some(InitialTime::Millis(millis)) => Some(millis * 1000),
-            Some(InitialTime::Now) => now,
-            None => None,
-        };
-        // A restart must not choose a later time.
-        self.is_offset_new = self.config.initial_time == Some(InitialTime::Now);
     }
 
     /// Reads one page after [`Self::prepare`] has found rows. Sends its batches, but returns the records of the last.
@@ -251,16 +231,23 @@ impl Reader {
         let mut rows = database.select(&plan, statement).await?;
         let mut chunk = rows.next().await?;
         let startup = started.elapsed();
+        let mut has_sent = false;
         while !chunk.is_empty() {
             for row in chunk {
                 let Some((records, offset)) = batcher.add(row) else { continue };
                 self.advance(offset);
+                if !std::mem::replace(&mut has_sent, true) {
+                    self.update_schedule(Schedule::begin);
+                }
                 let lag = reported_lag(&self.config, around.lag.saturating_add(self.lag()));
                 around.outbox.send(Polled { remark: around.remark.clone(), lag, ..self.batch(records) }).await;
             }
             chunk = rows.next().await?;
         }
         let end = batcher.end();
+        if !end.records.is_empty() {
+            self.update_schedule(Schedule::finish);
+        }
         // A horizon below the offset says nothing about the rest of the offset's tie.
         let is_below = plan.time.is_some() && self.reading_to < Some(plan.key(&self.offset).time);
         self.advance(end.offset.filter(|_| !end.records.is_empty() || !is_below));
@@ -279,6 +266,13 @@ impl Reader {
         }
     }
 
+    fn update_schedule(&mut self, update: fn(&mut Schedule, i64)) {
+        if let Some(schedule) = &mut self.schedule {
+            update(schedule, now_ms());
+            self.is_offset_new = true;
+        }
+    }
+
     fn reach_horizon(&mut self) {
         self.reached = self.reading_to.take();
         self.due = match &self.mark {
@@ -291,9 +285,12 @@ impl Reader {
 
     /// Returns a batch of records, with the offset and the notices that have not been sent yet.
     pub(super) fn batch(&mut self, records: Records) -> Polled {
-        let offset = std::mem::take(&mut self.is_offset_new)
-            .then(|| SourceOffset { partition: self.partition.clone(), offset: self.offset.to_json() });
-        let notices = std::mem::take(&mut self.notices);
+        let offset = std::mem::take(&mut self.is_offset_new).then(|| SourceOffset {
+            partition: self.partition.clone(),
+            offset: self.schedule.as_ref().map_or_else(|| self.offset.to_json(), Schedule::to_json),
+        });
+        let mut notices = std::mem::take(&mut self.notices);
+        notices.extend(self.marks.notices.drain(..).map(|predicate| format!("{} {predicate}", self.label)));
         Polled { records, offsets: offset.into_iter().collect(), notices, ..Polled::default() }
     }
 
@@ -301,7 +298,9 @@ impl Reader {
     pub(super) fn fail(&mut self, trouble: Trouble) -> Result<(), TaskError> {
         let was_working = std::mem::take(&mut self.is_working);
         (self.shape, self.mark, self.reading_to) = (None, None, None);
-        self.due = Instant::now() + self.config.poll_interval.clamp(RETRY.0, RETRY.1);
+        let scheduled = self.schedule.as_ref().map(|schedule| schedule.delay(self.config.poll_interval, now_ms()));
+        self.due =
+            Instant::now() + self.config.poll_interval.clamp(RETRY.0, RETRY.1).max(scheduled.unwrap_or_default());
         let mut error = match trouble {
             Trouble::Database(error) => error,
             Trouble::Unsuitable(why) => {
@@ -328,6 +327,10 @@ impl Reader {
         }
         Ok(())
     }
+}
+
+fn now_ms() -> i64 {
+    jiff::Timestamp::now().as_millisecond()
 }
 
 /// Only ids can be counted without reading the rows.

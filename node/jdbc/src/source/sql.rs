@@ -16,18 +16,28 @@ const GUARDED_COLUMNS: usize = 32;
 const MYSQL_TIMES: (i64, i64) = (-62_135_596_800 * SECOND, 253_402_300_800 * SECOND - 1);
 const POSTGRES_TIME_MIN: i64 = -210_866_803_200 * SECOND;
 
-/// Selects the highest value of the leading key column: the highest id, or the latest unread time before `end`.
-pub(super) fn highest(plan: &Plan, after: &Offset, end: Option<i64>) -> String {
-    let filter = match end {
-        Some(end) => range(plan, after, end.saturating_sub(1), false),
-        None => valid_keys(plan).join(" AND "),
-    };
-    format!("SELECT MAX({}) FROM {} WHERE {filter}", lead(plan), plan.input.from)
+/// Selects the highest value of the leading key column: the highest id, or the latest unread time up to `last`.
+pub(super) fn highest(plan: &Plan, after: &Offset, last: Option<i64>) -> String {
+    let (lead, from) = (lead(plan), &plan.input.from);
+    match plan.config.settings.dialect {
+        _ if plan.time.is_none() => format!("SELECT MAX({lead}) FROM {from} WHERE {}", valid_keys(plan).join(" AND ")),
+        // A time that exceeds 64 bits has become a real.
+        Dialect::Sqlite => {
+            format!("SELECT CAST(MAX({lead}) AS INTEGER) FROM {from} WHERE {}", range(plan, after, last, false))
+        }
+        _ => format!("SELECT MAX({lead}) FROM {from} WHERE {}", range(plan, after, last, false)),
+    }
+}
+
+/// Selects the highest id up to `last`, whether or not it has been read.
+pub(super) fn highest_id_through(plan: &Plan, last: i64) -> String {
+    let range = range(plan, &Offset::default(), Some(last), false);
+    format!("SELECT MAX({}) FROM {} WHERE {range}", lead(plan), plan.input.from)
 }
 
 /// Selects the first `limit` values of the leading key column up to `last`, each with its number of unread rows.
 pub(super) fn census(plan: &Plan, after: &Offset, last: i64, limit: usize) -> String {
-    let (lead, from, range) = (lead(plan), &plan.input.from, range(plan, after, last, false));
+    let (lead, from, range) = (lead(plan), &plan.input.from, range(plan, after, Some(last), false));
     format!("SELECT {lead}, COUNT(*) FROM {from} WHERE {range} GROUP BY 1 ORDER BY 1 LIMIT {limit}")
 }
 
@@ -45,7 +55,7 @@ pub(super) fn all(plan: &Plan) -> String {
 /// with the rows that have exactly its key.
 pub(super) fn page(plan: &Plan, after: &Offset, last: i64, limit: u64) -> String {
     let order: Vec<&str> = keys(plan).chain(plan.last_resort.iter().map(String::as_str)).collect();
-    select(plan, &format!("WHERE {} ORDER BY {} LIMIT {limit}", range(plan, after, last, true), order.join(", ")))
+    select(plan, &format!("WHERE {} ORDER BY {} LIMIT {limit}", range(plan, after, Some(last), true), order.join(", ")))
 }
 
 fn keys(plan: &Plan) -> impl Iterator<Item = &str> {
@@ -111,11 +121,14 @@ fn valid_keys(plan: &Plan) -> Vec<String> {
     id.chain(time.map(|time| format!("MONTH({time}) > 0 AND DAYOFMONTH({time}) > 0"))).collect()
 }
 
-fn range(plan: &Plan, after: &Offset, last: i64, uses_tie: bool) -> String {
+fn range(plan: &Plan, after: &Offset, last: Option<i64>, uses_tie: bool) -> String {
     let dialect = plan.config.settings.dialect;
-    let last = if plan.time.is_some() { time_literal(dialect, last) } else { last.to_string() };
     let mut conditions = valid_keys(plan);
-    conditions.push(format!("{} <= {last}", lead(plan)));
+    conditions.push(match last {
+        Some(last) if plan.time.is_some() => format!("{} <= {}", lead(plan), time_literal(dialect, last)),
+        Some(last) => format!("{} <= {last}", lead(plan)),
+        None => format!("{} IS NOT NULL", lead(plan)),
+    });
     let key = plan.key(after);
     let parts = [
         (&plan.time, after.time.map(|_| time_literal(dialect, key.time))),
@@ -144,7 +157,7 @@ fn above(dialect: Dialect, bounds: &[(&str, String)], operator: &str) -> Option<
     })
 }
 
-/// Both servers' sessions are in UTC, so the same text serves for local times and instants.
+/// Both servers run these statements in UTC, so the same text serves for local times and instants.
 fn time_literal(dialect: Dialect, time: i64) -> String {
     match dialect {
         Dialect::Sqlite => time.to_string(),

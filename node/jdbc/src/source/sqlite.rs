@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use twinfeed_transform::data::Type;
 
 use super::{
+    clock::DatabaseTime,
     column::{Column, Kind},
     convert::Cell,
     database::{Chunk, Database, Horizon, Mark, Rows},
@@ -56,8 +57,8 @@ impl Database for SqliteSource {
         self.0.run(move |connection| describe(connection, &input)).await
     }
 
-    async fn now(&mut self) -> Result<i64, DbError> {
-        Ok(jiff::Timestamp::now().as_microsecond())
+    async fn time(&mut self) -> Result<DatabaseTime, DbError> {
+        Ok(DatabaseTime { now: jiff::Timestamp::now().as_microsecond(), server_offsets: None })
     }
 
     async fn key(&mut self, statement: String) -> Result<Option<i64>, DbError> {

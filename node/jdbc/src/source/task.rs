@@ -6,6 +6,7 @@ use tokio::time::Instant;
 use twinfeed_connectors::{JsonObject, Polled, SourceOffset, TaskContext, TaskError};
 
 use super::{
+    bulk::{self, Schedule},
     config::Config,
     database::Database,
     offset::{self, Offset},
@@ -25,6 +26,7 @@ pub(super) struct Task {
     database: Box<dyn Database>,
     /// Its index, and the number of tasks.
     place: (u32, u32),
+    epoch: u64,
     /// The offsets of tables that have no reader, by [`lookup_key`].
     offsets: HashMap<String, JsonObject>,
     readers: Vec<Reader>,
@@ -44,6 +46,7 @@ impl Task {
             config,
             database,
             place: (context.index, context.count),
+            epoch: context.epoch,
             offsets: offsets.iter().map(|stored| (lookup_key(&stored.partition), stored.offset.clone())).collect(),
             readers: Vec::new(),
             share: Share::default(),
@@ -136,9 +139,14 @@ impl Task {
 
     fn reader(&self, table: Option<Table>) -> Result<Reader, TaskError> {
         let mut partitions = offset::partitions(&self.config, table.as_ref());
+        if self.config.mode.is_bulk() {
+            let partition = bulk::partition(partitions.swap_remove(0));
+            let schedule = Schedule::new(self.epoch, self.offsets.get(&lookup_key(&partition)));
+            return Ok(Reader::new(&self.config, table, partition, Offset::default()).with_schedule(schedule));
+        }
         let stored = partitions.iter().find_map(|partition| self.offsets.get(&lookup_key(partition)));
         let partition = partitions.swap_remove(0);
-        let offset = stored.filter(|_| !self.config.mode.is_bulk()).map(Offset::parse).transpose().map_err(|why| {
+        let offset = stored.map(Offset::parse).transpose().map_err(|why| {
             let partition = serde_json::Value::Object(partition.clone());
             TaskError::Failed(format!("the stored offset of {partition} is invalid: {why}; alter or reset it"))
         })?;

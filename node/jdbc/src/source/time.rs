@@ -8,6 +8,7 @@ use jiff::{
 use crate::connection::{Calendar, CivilDate};
 
 pub(super) const SECOND: i64 = 1_000_000;
+pub(super) const HOUR: i64 = 3_600 * SECOND;
 pub(super) const DAY: i64 = 86_400 * SECOND;
 /// PostgreSQL's `-infinity` and `infinity`.
 pub(super) const INFINITE: [i64; 2] = [i64::MIN, i64::MAX];

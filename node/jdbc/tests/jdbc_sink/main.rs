@@ -2,12 +2,16 @@
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
 mod bad_records;
+mod debezium;
 mod fencing;
 mod keys;
 mod modes;
 mod names;
 mod obstacles;
+
 mod schemaless;
 mod site;
+mod table_faults;
 mod tables;
 mod types;
+mod unchanged;

@@ -123,3 +123,13 @@ fn without_quoting_postgres_folds_names_to_lower_case() {
     site.writer(&keys).write(&[r#"{"userId":"a","Order By":"b"}"#]);
     assert_eq!(site.columns(), "order by text; userid text");
 }
+
+#[test]
+fn the_schema_in_the_url_applies_to_every_statement() {
+    let site = Site::new(Kind::Postgres);
+    site.sql(r#"CREATE SCHEMA "it's\""#);
+    let keys = [CREATE, &[("connection.currentSchema", r#""it's\""#)]].concat();
+    let with_default = r#""string","default":"a\\b'""#;
+    site.writer(&keys).write(&[envelope(&[("id", INT, "1"), ("v", with_default, r#""x""#)]), r#"{"id":2}"#.to_owned()]);
+    assert_eq!(site.sql(r#"SELECT * FROM "it's\".t ORDER BY 1"#), r"1|x; 2|a\b'");
+}

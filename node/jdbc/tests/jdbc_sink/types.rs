@@ -134,7 +134,7 @@ fn mariadb_keeps_unsigned_numbers_binary_data_and_an_id_of_zero() {
         "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u BIGINT UNSIGNED, b BLOB, flag BIT(1), e ENUM('a', 'b'))",
     );
     let messages = [r#"{"id":0,"u":18446744073709551615,"b":"/4A=","flag":true,"e":"b"}"#, r#"{"id":1,"e":"c"}"#];
-    site.writer(&[]).write_rejecting(&messages, &[(1, "1265")]);
+    site.writer(UPSERT).write_rejecting(&messages, &[(1, "1265")]);
     assert_eq!(site.sql("SELECT id, u, HEX(b), flag + 0, e FROM t"), "0|18446744073709551615|FF80|1|b");
 }
 

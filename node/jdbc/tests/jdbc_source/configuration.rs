@@ -20,11 +20,27 @@ fn a_configuration_that_cannot_work_is_refused_with_the_reason() {
         ("query.suffix=DESC", "only LIMIT n"),
         ("topic.prefix=a b", "topic.prefix: Invalid value"),
         ("transaction.isolation.mode=SQL_SERVER_SNAPSHOT", "Only SQL Server"),
+        ("query=CALL p()\ntopic.prefix=q", "must be a SELECT"),
+        ("query=/* report */ {call p()}\ntopic.prefix=q", "must be a SELECT"),
+        ("query=SELECT 1; SELECT 2\ntopic.prefix=q", "one statement"),
         ("batch.max.rows=0", "batch.max.rows: Invalid value"),
     ];
     for (keys, error) in cases {
         assert_contains(parse(&format!("{BASE}{keys}")).err().unwrap_or_default(), error);
     }
+}
+
+#[test]
+fn what_the_drivers_accept_is_accepted() {
+    let mysql = "connection.url=jdbc:mysql://127.0.0.1/db?";
+    for keys in [
+        "timestamp.delay.interval.ms=-3600000".to_owned(),
+        "connection.readOnly=true".to_owned(),
+        format!("{mysql}enabledTLSProtocols=TLSv1.2,TLSv1.3&useTimezone=true&connectionTimeZone=SERVER"),
+    ] {
+        assert_eq!(parse(&format!("{BASE}{keys}")).err(), None);
+    }
+    assert_contains(parse(&format!("{BASE}{mysql}tlsVersions=TLSv1.1")).err().unwrap_or_default(), "TLSv1.2");
 }
 
 #[test]

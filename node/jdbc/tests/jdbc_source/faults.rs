@@ -1,7 +1,7 @@
 //! Databases and tables that cannot be read.
 
 use twinfeed_connectors::TaskError;
-use twinfeed_test_databases::{MariaDb, Postgres, Server};
+use twinfeed_test_databases::{MariaDb, PgBouncer, Postgres, Server};
 
 use crate::site::{ALL, Engine, SERVERS, Site, assert_contains, each};
 
@@ -115,4 +115,20 @@ fn a_statement_that_always_fails_on_a_row_blocks_the_task() {
         matches!(&error, TaskError::Blocked(text) if text.contains("22P02") && !text.contains("private")),
         "{error}"
     );
+}
+
+#[test]
+fn no_setting_stays_in_a_session_that_pgbouncer_lends_to_other_clients() {
+    let server = Postgres::start();
+    let pooler = PgBouncer::start(&server.create_database());
+    let site = Site::on(Engine::Postgres, Some(pooler.database.clone()));
+    site.sql("CREATE SCHEMA shop; CREATE TABLE shop.a (id serial); INSERT INTO shop.a DEFAULT VALUES");
+    let settings = || site.query("SELECT name, setting FROM pg_settings");
+    let before = settings();
+    let keys = "connection.currentSchema=shop\ntransaction.isolation.mode=SERIALIZABLE\ntopic.prefix=q";
+    for mode in ["bulk", "incrementing"] {
+        site.run(&format!("mode={mode}\nquery=TABLE a\n{keys}")).read(1);
+    }
+    site.run(&format!("mode=bulk\nquery=SELECT 1 / (id - 1) FROM a\n{keys}")).error();
+    assert!(settings() == before, "{}", site.query("SELECT name FROM pg_settings WHERE source = 'session'"));
 }

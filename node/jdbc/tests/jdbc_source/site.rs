@@ -24,7 +24,7 @@ const WAIT_MAX: Duration = Duration::from_secs(120);
 
 static POSTGRES: LazyLock<Postgres> = LazyLock::new(Postgres::start);
 static MARIADB: LazyLock<MariaDb> = LazyLock::new(MariaDb::start);
-static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
+pub(crate) static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Engine {
@@ -82,6 +82,23 @@ impl Site {
         }
     }
 
+    /// Returns the result of a query that selects one column, with a line for each row.
+    pub(crate) fn query(&self, query: &str) -> String {
+        if let Some(server) = &self.server {
+            return server.sql(query);
+        }
+        let connection = rusqlite::Connection::open(self.directory.path().join("db")).unwrap();
+        let mut statement = connection.prepare(query).unwrap();
+        let rows = statement.query_map([], |row| row.get::<_, i64>(0)).unwrap();
+        rows.map(|row| row.unwrap().to_string()).collect::<Vec<_>>().join("\n")
+    }
+
+    /// Returns the keys by which a connector reaches this database, one on each line.
+    pub(crate) fn connection_keys(&self) -> String {
+        let login = |it: &Database| format!("connection.user={}\nconnection.password={}\n", it.user(), it.password());
+        format!("connection.url={}\n{}", self.url(), self.server.as_ref().map(login).unwrap_or_default())
+    }
+
     /// Creates a table with an id and a time `t` that the database sets, and a text `v`.
     pub(crate) fn create(&self, table: &str) {
         let columns = self.pick(
@@ -117,9 +134,8 @@ impl Site {
 
     /// Returns a task that is not open yet. `keys` has a `key=value` on each line.
     pub(crate) fn run(&self, keys: &str) -> Run {
-        let mut base = format!("connection.url={}\npoll.interval.ms=50\ntable.poll.interval.ms=200\n", self.url());
+        let mut base = self.connection_keys() + "poll.interval.ms=50\ntable.poll.interval.ms=200\n";
         if let Some(server) = &self.server {
-            base += &format!("connection.user={}\nconnection.password={}\n", server.user(), server.password());
             base += &format!("catalog.pattern={}\n", server.name());
         }
         let context = TaskContext {
@@ -131,14 +147,25 @@ impl Site {
             files: AllowedPaths { allowed: vec![self.directory.path().to_owned()], denied: Vec::new() },
             host: Arc::new(Loopback),
         };
-        Run { source: parse(&(base + keys)).unwrap(), context, task: None, seen: Seen::default() }
+        Run {
+            source: parse(&(base + keys)).unwrap(),
+            context,
+            task: None,
+            is_by_time: keys.contains("mode=timestamp"),
+            seen: Seen::default(),
+        }
     }
+}
+
+/// Reads keys that are given as a `key=value` on each line.
+pub(crate) fn config(keys: &str) -> BTreeMap<String, String> {
+    let pairs = keys.lines().filter_map(|line| line.trim().split_once('='));
+    pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 /// Returns the source, or the errors as `key: message`.
 pub(crate) fn parse(keys: &str) -> Result<Arc<dyn Source>, String> {
-    let pairs = keys.lines().filter_map(|line| line.trim().split_once('='));
-    let config: BTreeMap<_, _> = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    let config = config(keys);
     let mut reader = KeyReader::new(&config, &[]);
     match (twinfeed_jdbc::SOURCE.parse)(&mut reader) {
         Some(Connector::Source(source)) => Ok(source),
@@ -193,6 +220,7 @@ pub(crate) struct Seen {
     pub(crate) unreadable: Vec<Unreadable>,
     pub(crate) offsets: Vec<SourceOffset>,
     pub(crate) remark: String,
+    pub(crate) notices: Vec<String>,
     pub(crate) lag: Option<u64>,
     /// The number of rows in the largest poll.
     pub(crate) largest: usize,
@@ -202,6 +230,7 @@ pub(crate) struct Run {
     pub(crate) source: Arc<dyn Source>,
     pub(crate) context: TaskContext,
     task: Option<Box<dyn SourceTask>>,
+    is_by_time: bool,
     pub(crate) seen: Seen,
 }
 
@@ -227,6 +256,7 @@ impl Run {
             seen.offsets.retain(|stored| stored.partition != offset.partition);
             seen.offsets.push(offset);
         }
+        seen.notices.extend(polled.notices);
         (seen.remark, seen.lag) = (polled.remark.unwrap_or_default(), polled.lag);
         Ok(polled.pause)
     }
@@ -261,10 +291,11 @@ impl Run {
         self
     }
 
-    /// Polls long enough for further rows to show.
+    /// Polls long enough for further rows to show, also those that wait for their timestamp to pass.
     pub(crate) fn linger(&mut self) -> &mut Self {
+        let limit = Duration::from_millis(if self.is_by_time { 2200 } else { 700 });
         let start = Instant::now();
-        self.until(|_| start.elapsed() > Duration::from_millis(700));
+        self.until(|_| start.elapsed() > limit);
         self
     }
 

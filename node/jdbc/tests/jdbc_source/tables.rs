@@ -94,7 +94,7 @@ fn names_with_quotes_and_placeholders_stay_names() {
 }
 
 #[test]
-fn bulk_mode_repeats_the_whole_table_without_an_offset() {
+fn bulk_mode_repeats_the_whole_table_and_stores_only_its_schedule() {
     each(
         pairs(&ALL, &["query.suffix=ORDER BY id DESC", "query=SELECT * FROM a ORDER BY id DESC\ntopic.prefix=q"]),
         |(db, keys)| {
@@ -103,7 +103,7 @@ fn bulk_mode_repeats_the_whole_table_without_an_offset() {
             site.sql("INSERT INTO a (v) VALUES ('x'), ('y')");
             let mut run = site.run(&format!("mode=bulk\n{keys}"));
             assert_eq!(run.read(4).column("v"), ["y", "x", "y", "x"]);
-            assert_eq!(run.seen.offsets, []);
+            assert_eq!(Vec::from_iter(run.seen.offsets.iter().map(|it| &it.partition["mode"])), ["bulk"]);
         },
     );
 }

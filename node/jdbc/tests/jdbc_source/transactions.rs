@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use twinfeed_test_databases::MariaDb;
+
 use crate::site::{ALL, Engine, INCREMENTAL, SERVERS, Site, assert_contains, each, pairs, sorted};
 
 #[test]
@@ -66,6 +68,58 @@ fn waiting_for_transactions_can_be_switched_off() {
         long.sql("BEGIN; INSERT INTO a (v) VALUES ('first')");
         site.sql("INSERT INTO a (v) VALUES ('second')");
         assert_eq!(site.run("mode=incrementing\ntwinfeed.wait.for.transactions=false").read(1).column("v"), ["second"]);
+    });
+}
+
+#[test]
+fn mysql_waits_for_an_update_that_waits_for_a_row_lock() {
+    // The count of lock waits is that of the whole server, so this test has its own.
+    let server = MariaDb::start();
+    for privileges in ["SELECT, PROCESS", "SELECT"] {
+        let site = Site::on(Engine::MariaDb, Some(server.create_database()));
+        let user = site.name();
+        site.sql(&format!(
+            "CREATE TABLE a (id int PRIMARY KEY, v text, t timestamp(6) NOT NULL DEFAULT now(6) ON UPDATE now(6));
+             INSERT INTO a (id, v) VALUES (1, 'old'), (2, 'old');
+             CREATE USER {user} IDENTIFIED BY 'secret'; GRANT {privileges} ON *.* TO {user}"
+        ));
+        let login = format!("connection.user={user}\nconnection.password=secret");
+        let mut run = site.run(&format!("mode=timestamp\ntimestamp.column.name=t\n{login}"));
+        run.read(2);
+        let mut holder = site.session();
+        holder.sql("BEGIN; SELECT id FROM a WHERE id = 1 FOR UPDATE");
+        std::thread::scope(|scope| {
+            let holder = holder;
+            scope.spawn(|| site.sql("UPDATE a SET v = 'blocked' WHERE id = 1"));
+            run.until(|_| site.query("SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'").ends_with('1'));
+            site.sql("UPDATE a SET v = 'free' WHERE id = 2");
+            run.until(|run| run.count() > 2 || run.seen.remark.contains("held back"));
+            drop(holder);
+            assert_eq!(run.count(), 2, "with {privileges}");
+        });
+        assert_eq!(run.read(4).column("v")[2..], ["blocked", "free"]);
+    }
+}
+
+#[test]
+fn ids_that_are_used_again_leave_a_notice_and_a_lasting_remark() {
+    each(ALL, |db| {
+        let site = Site::new(db);
+        site.sql("CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (1), (2), (3), (4)");
+        let mut run = site.run("mode=incrementing\nincrementing.column.name=id\nvalidate.non.null=false");
+        run.read(4);
+        // Deleted rows alone are no loss.
+        site.sql("DELETE FROM a WHERE id = 4");
+        run.until(|run| run.seen.remark.contains("below its offset"));
+        site.sql("INSERT INTO a VALUES (5)");
+        assert_eq!(run.read(5).seen.notices, [""; 0]);
+        site.sql("DELETE FROM a WHERE id > 2");
+        run.until(|run| run.seen.remark.contains("ends at id 2"));
+        site.sql("INSERT INTO a VALUES (3), (4), (5), (6)");
+        run.read(6).linger();
+        assert_eq!(run.seen.notices.len(), 1);
+        assert_contains(&run.seen.notices[0], "set the offset to 2");
+        assert_contains(&run.seen.remark, "were not read");
     });
 }
 

@@ -56,7 +56,7 @@ fn the_time_zone_is_that_of_the_key_or_else_of_a_mysql_url() {
         ("connectionTimeZone=LOCAL", "", 0),
         ("serverTimezone=Asia/Tokyo", "UTC", 0),
     ] {
-        let zone = with(&format!("jdbc:mysql://h?{parameters}"), &[("db.timezone", key)]).unwrap().zone;
+        let zone = with(&format!("jdbc:mysql://h?{parameters}"), &[("db.timezone", key)]).unwrap().offset_zone();
         assert_eq!(zone.to_offset(Timestamp::UNIX_EPOCH).seconds(), minutes * 60, "{parameters} {key}");
     }
 }

@@ -63,7 +63,7 @@ fn parameters_that_cannot_be_honoured_are_refused_in_the_url_and_as_keys() {
         ("jdbc:postgresql:d", "useSSL", "true", "useSSL is unknown"),
         ("jdbc:mysql://h", "allowLoadLocalInfile", "true", "must be false"),
         ("jdbc:mysql://h", "trustCertificateKeyStoreUrl", "a", "PEM"),
-        ("jdbc:mysql://h", "serverTimezone", "Nowhere", "time zone"),
+        ("jdbc:mysql://h", "tlsVersions", "TLSv1.1", "TLSv1.2"),
         ("jdbc:mariadb://h", "localSocket", "/a", "not supported"),
         ("jdbc:mariadb://h", "user", "a\0b", "NUL"),
         ("jdbc:sqlite:a", "enable_load_extension", "true", "must be false"),

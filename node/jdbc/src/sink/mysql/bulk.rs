@@ -96,7 +96,7 @@ fn parameters<'a>(run: &Run<'a>, row: &'a Row) -> Vec<Value> {
         Cell::Null => Value::NULL,
         Cell::Integer(number) => Value::Int(number),
         Cell::Float(number) => Value::Double(number),
-        Cell::Text(text) if column.kind == ColumnType::Integer => {
+        Cell::Text(text) if matches!(column.kind, ColumnType::Integer | ColumnType::Bits(_)) => {
             text.parse().map_or_else(|_| text.into(), Value::UInt)
         }
         Cell::Text(text) => text.into(),

@@ -6,13 +6,14 @@ use mysql_async::{Conn, Error, prelude::Queryable};
 
 use crate::{
     connection::{DbError, Dialect, ErrorKind, TableType},
-    sink::table::{Column, ColumnType, Table, TableName},
+    sink::table::{Column, ColumnType, Nullability, Table, TableName},
 };
 
 const TABLE: &str = "SELECT t.TABLE_SCHEMA, t.TABLE_NAME, t.TABLE_TYPE = 'VIEW', t.ENGINE, e.TRANSACTIONS <=> 'YES' \
     FROM information_schema.TABLES t LEFT JOIN information_schema.ENGINES e ON e.ENGINE = t.ENGINE \
     WHERE t.TABLE_SCHEMA = ? AND t.TABLE_NAME = ?";
-const COLUMNS: &str = "SELECT COLUMN_NAME, DATA_TYPE, NUMERIC_SCALE, IS_NULLABLE = 'YES', COLUMN_DEFAULT, EXTRA \
+const COLUMNS: &str = "SELECT COLUMN_NAME, DATA_TYPE, NUMERIC_SCALE, IS_NULLABLE = 'YES', COLUMN_DEFAULT, EXTRA, \
+    COLUMN_TYPE, CHARACTER_MAXIMUM_LENGTH \
     FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY ORDINAL_POSITION";
 const UNIQUE_KEYS: &str = "SELECT INDEX_NAME, IF(SUB_PART IS NULL, COLUMN_NAME, NULL) FROM information_schema.STATISTICS \
     WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND NON_UNIQUE = 0";
@@ -21,7 +22,7 @@ const JSON_COLUMNS: &str = "SELECT CONSTRAINT_NAME FROM information_schema.CHECK
     WHERE CONSTRAINT_SCHEMA = ? AND TABLE_NAME = ? AND CHECK_CLAUSE LIKE 'json_valid(%'";
 
 type TableRow = (String, String, bool, Option<String>, bool);
-type ColumnRow = (String, String, Option<u64>, bool, Option<Vec<u8>>, Option<String>);
+type ColumnRow = (String, String, Option<u64>, bool, Option<Vec<u8>>, Option<String>, String, Option<usize>);
 
 pub(super) async fn describe(conn: &mut Conn, name: &TableName, is_mariadb: bool) -> Result<Option<Table>, DbError> {
     let schema = match name.schema() {
@@ -53,8 +54,9 @@ async fn read_columns(conn: &mut Conn, table: &mut Table, name: (&str, &str), is
     let rows: Vec<ColumnRow> = conn.exec(COLUMNS, name).await?;
     let may_have_json = is_mariadb && rows.iter().any(|(_, type_name, ..)| type_name == "longtext");
     let json_columns: Vec<String> = if may_have_json { conn.exec(JSON_COLUMNS, name).await? } else { Vec::new() };
-    for (name, type_name, scale, is_nullable, default, extra) in rows {
-        let kind = if json_columns.contains(&name) { ColumnType::Json } else { column_type(&type_name) };
+    for (name, type_name, scale, is_nullable, default, extra, definition, length) in rows {
+        let kind =
+            if json_columns.contains(&name) { ColumnType::Json } else { column_type(&type_name, definition, length) };
         let extra = extra.unwrap_or_default();
         let has_default = default.is_some_and(|default| !is_mariadb || default != b"NULL");
         table.columns.push(Column {
@@ -63,15 +65,22 @@ async fn read_columns(conn: &mut Conn, table: &mut Table, name: (&str, &str), is
             cast: (kind == ColumnType::Decimal).then(|| format!("DECIMAL(65,{})", scale.unwrap_or_default())),
             kind,
             is_null_by_default: table.is_stored() && is_nullable && !has_default && extra.is_empty(),
+            nullability: Nullability::of(is_nullable, has_default || !extra.is_empty()),
             is_counter: extra.contains("auto_increment"),
         });
     }
     Ok(())
 }
 
-fn column_type(name: &str) -> ColumnType {
+fn column_type(name: &str, definition: String, length: Option<usize>) -> ColumnType {
     match name {
-        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "bit" | "year" => ColumnType::Integer,
+        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => ColumnType::Integer,
+        "bit" => ColumnType::Bits(None),
+        "year" => ColumnType::Year,
+        "varchar" | "tinytext" | "text" => length.map_or(ColumnType::Text, ColumnType::Varchar),
+        "enum" | "set" => ColumnType::Labels(definition),
+        "geometry" | "point" | "linestring" | "polygon" | "multipoint" | "multilinestring" | "multipolygon"
+        | "geometrycollection" | "geomcollection" => ColumnType::Geometry,
         "float" | "double" => ColumnType::Float,
         "decimal" => ColumnType::Decimal,
         "binary" | "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" => ColumnType::Bytes,

@@ -12,13 +12,13 @@ use twinfeed_connectors::{Advance, TopicPartition};
 use super::{
     database::{CLAIM_COLUMNS, Claim, Database, Owner},
     rows::Rows,
-    table::{Table, TableName},
+    table::{Operation, Table, TableName},
 };
 use crate::connection::{DbError, ErrorKind, MySql};
 
 /// Makes the server refuse a value rather than change it, and fixes how statements are parsed.
-const SET_MODE: &str =
-    "SET sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION', completion_type = 0";
+const SQL_MODE: &str = "STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION";
+const KEEP_ZERO: &str = "NO_AUTO_VALUE_ON_ZERO";
 /// The errors of `KILL` for a session that has ended, and for one of another user, which can only be waited for.
 const NOT_KILLED: [u16; 2] = [1094, 1095];
 /// Well below the limit of 65,535 parameters.
@@ -31,9 +31,13 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) async fn start(mut connection: MySql) -> Result<Self, DbError> {
+    pub(super) async fn start(mut connection: MySql, operation: Operation) -> Result<Self, DbError> {
         let MySql { conn, watch } = &mut connection;
-        watch.run(conn.query_drop(SET_MODE)).await?;
+        // An id of 0 identifies a row in an upsert or an update. In an insert it asks for a new id, unless the server is set otherwise.
+        let has_keys = operation != Operation::Insert;
+        let mode =
+            format!("IF({has_keys} OR FIND_IN_SET('{KEEP_ZERO}', @@sql_mode), '{SQL_MODE},{KEEP_ZERO}', '{SQL_MODE}')");
+        watch.run(conn.query_drop(format!("SET sql_mode = {mode}, completion_type = 0"))).await?;
         let facts = watch.run(conn.query_first("SELECT VERSION() LIKE '%MariaDB%', @@max_allowed_packet")).await?;
         let (is_mariadb, packet_bytes_max) =
             facts.ok_or_else(|| DbError::new(ErrorKind::Unavailable, "the server did not report its version"))?;

@@ -4,7 +4,7 @@ use tokio_postgres::{Client, Error, Row, types::Type};
 
 use crate::{
     connection::{DbError, Dialect, ErrorKind, TableType},
-    sink::table::{Column, ColumnType, Table, TableName, is_user_schema},
+    sink::table::{Column, ColumnType, Nullability, Table, TableName, is_user_schema},
 };
 
 /// One row for each column. A value is cast to the base type of a domain, by its internal name: an explicit cast to a type
@@ -14,14 +14,18 @@ const COLUMNS: &str = "\
         NOT (a.atthasdef OR a.attidentity <> '' OR t.oid <> a.atttypid), a.attidentity = 'a', \
         pg_catalog.format('%s.\"%s\"', t.typnamespace::regnamespace, pg_catalog.replace(t.typname, '\"', '\"\"')), \
         t.oid, (SELECT COALESCE(NULLIF(e.typbasetype, 0), e.oid) FROM pg_catalog.pg_type e \
-            WHERE e.oid = t.typelem AND t.typcategory = 'A') \
+            WHERE e.oid = t.typelem AND t.typcategory = 'A'), \
+        GREATEST(a.atttypmod, base.modifier, (SELECT typtypmod FROM pg_catalog.pg_type WHERE oid = t.typelem)), \
+        NOT (a.attnotnull OR base.is_required), a.atthasdef OR a.attidentity <> '' OR base.has_default \
     FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
     LEFT JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped \
-    LEFT JOIN pg_catalog.pg_type t ON t.oid = ( \
-        WITH RECURSIVE chain (oid, base) AS ( \
-            SELECT oid, typbasetype FROM pg_catalog.pg_type WHERE oid = a.atttypid UNION ALL \
-            SELECT base, (SELECT typbasetype FROM pg_catalog.pg_type WHERE oid = base) FROM chain WHERE base <> 0) \
-        SELECT oid FROM chain WHERE base = 0) \
+    LEFT JOIN LATERAL ( \
+        WITH RECURSIVE chain AS ( \
+            SELECT * FROM pg_catalog.pg_type WHERE oid = a.atttypid UNION ALL \
+            SELECT b.* FROM chain JOIN pg_catalog.pg_type b ON b.oid = chain.typbasetype) \
+        SELECT max(oid) FILTER (WHERE typbasetype = 0) AS oid, max(typtypmod) AS modifier, \
+            bool_or(typnotnull) AS is_required, bool_or(typdefault IS NOT NULL) AS has_default FROM chain) base ON true \
+    LEFT JOIN pg_catalog.pg_type t ON t.oid = base.oid \
     WHERE c.oid = pg_catalog.to_regclass($1) ORDER BY a.attnum";
 
 pub(super) async fn describe(client: &Client, name: &TableName) -> Result<Option<Table>, DbError> {
@@ -54,20 +58,28 @@ pub(super) async fn describe(client: &Client, name: &TableName) -> Result<Option
 /// Returns None for the row of a table without columns.
 fn column(row: &Row, has_own_defaults: bool) -> Result<Option<Column>, Error> {
     let Some(name) = row.try_get(4)? else { return Ok(None) };
+    let modifier = usize::try_from(row.try_get::<_, i32>(10)?).ok();
     let kind = match row.try_get(9)? {
-        Some(element) => ColumnType::Array(Box::new(column_type(element))),
-        None => column_type(row.try_get(8)?),
+        Some(element) => ColumnType::Array(Box::new(column_type(element, modifier))),
+        None => column_type(row.try_get(8)?, modifier),
     };
     let is_null_by_default = has_own_defaults && row.try_get(5)?;
-    Ok(Some(Column { name, kind, cast: row.try_get(7)?, is_null_by_default, is_counter: row.try_get(6)? }))
+    let nullability = Nullability::of(row.try_get(11)?, row.try_get(12)?);
+    Ok(Some(Column { name, kind, cast: row.try_get(7)?, is_null_by_default, nullability, is_counter: row.try_get(6)? }))
 }
 
-fn column_type(oid: u32) -> ColumnType {
+/// The modifier of a `varchar` is its length plus 4.
+fn column_type(oid: u32, modifier: Option<usize>) -> ColumnType {
     match Type::from_oid(oid).as_ref().map(Type::name).unwrap_or_default() {
         "bool" => ColumnType::Boolean,
         "int2" | "int4" | "int8" => ColumnType::Integer,
         "float4" | "float8" => ColumnType::Float,
         "numeric" => ColumnType::Decimal,
+        "varchar" => modifier.map_or(ColumnType::Text, |modifier| ColumnType::Varchar(modifier.saturating_sub(4))),
+        "bit" => ColumnType::Bits(modifier),
+        "varbit" => ColumnType::Bits(None),
+        "point" => ColumnType::Point,
+        "interval" => ColumnType::Interval,
         "bytea" => ColumnType::Bytes,
         "json" | "jsonb" => ColumnType::Json,
         "date" => ColumnType::Date,

@@ -24,11 +24,16 @@ const TERMINATE: &str = "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_cat
 #[async_trait]
 impl Database for Postgres {
     async fn describe(&mut self, name: &TableName) -> Result<Option<Table>, DbError> {
-        self.watch.run(catalog::describe(&self.client, name)).await
+        self.in_transaction(&format!("BEGIN; {}", self.local_settings), catalog::describe(&self.client, name)).await
     }
 
     async fn execute(&mut self, statement: &str) -> Result<(), DbError> {
         self.watch.run(self.client.batch_execute(statement)).await
+    }
+
+    async fn define(&mut self, statement: &str) -> Result<(), DbError> {
+        // Statements that are sent together form one transaction.
+        self.execute(&format!("{}; {statement}", self.local_settings)).await
     }
 
     async fn claims(&mut self, owner: &Owner) -> Result<Vec<Claim>, DbError> {
@@ -76,8 +81,10 @@ impl Database for Postgres {
     }
 
     async fn begin(&mut self, owner: &Owner, advances: &[Advance]) -> Result<bool, DbError> {
-        let begin =
-            format!("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT pg_catalog.pg_advisory_xact_lock({})", owner.token);
+        let begin = format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED; {}; SELECT pg_catalog.pg_advisory_xact_lock({})",
+            self.local_settings, owner.token
+        );
         let statement = format!(
             "UPDATE {} AS stored SET next_offset = moved.next, fingerprint = moved.fingerprint \
              FROM unnest($4, $5, $6, $7, $8) AS moved (topic, number, start, next, fingerprint) \

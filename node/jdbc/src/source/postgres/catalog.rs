@@ -6,7 +6,7 @@ use super::values;
 use crate::{
     connection::{DbError, Dialect, TableType},
     source::{
-        column::{Column, Kind},
+        column::Column,
         plan::{Description, Input, reference},
         selection::{Selection, Table},
     },
@@ -68,8 +68,7 @@ pub(super) async fn tables(client: &Client, selection: &Selection) -> Result<Vec
     rows.iter().map(table).collect()
 }
 
-/// `is_in_zone` says whether the server's time zone agrees with `db.timezone`.
-pub(super) async fn describe(client: &Client, input: &Input, is_in_zone: bool) -> Result<Description, DbError> {
+pub(super) async fn describe(client: &Client, input: &Input) -> Result<Description, DbError> {
     let statement = client.prepare(&format!("SELECT * FROM {}", input.from)).await?;
     let origin = |it: &tokio_postgres::Column| (it.table_oid().unwrap_or_default(), it.column_id().unwrap_or_default());
     let (tables, numbers): (Vec<u32>, Vec<i16>) = statement.columns().iter().map(origin).unzip();
@@ -86,7 +85,7 @@ pub(super) async fn describe(client: &Client, input: &Input, is_in_zone: bool) -
         column.is_auto_increment = row.try_get("has_sequence")?;
         column.is_unique = row.try_get("is_unique")?;
         column.is_in_primary_key = row.try_get("is_primary")?;
-        column.caveat = caveat(&column, row, is_in_zone)?;
+        column.caveat = caveat(&column, row)?;
         if row.try_get("is_replica")? {
             description.caveat = Some("a replica does not show open transactions; connect to the primary".to_owned());
         }
@@ -96,14 +95,12 @@ pub(super) async fn describe(client: &Client, input: &Input, is_in_zone: bool) -
     Ok(description)
 }
 
-fn caveat(column: &Column, row: &Row, is_in_zone: bool) -> Result<Option<String>, DbError> {
+fn caveat(column: &Column, row: &Row) -> Result<Option<String>, DbError> {
     let name = &column.name;
     Ok(if !row.try_get::<_, bool>("is_ordered")? {
         Some(format!("the sequence of column {name} does not count upwards in order; give it CACHE 1 and NO CYCLE"))
     } else if !column.is_auto_increment && !row.try_get::<_, bool>("is_set_by_database")? {
         Some(format!("the database does not set column {name}, so its values may be committed out of order"))
-    } else if column.kind == (Kind::Timestamp { is_local: true }) && !is_in_zone {
-        Some(format!("column {name} has no time zone, and db.timezone differs from the server's; check that key"))
     } else {
         None
     })

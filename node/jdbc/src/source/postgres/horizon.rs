@@ -56,7 +56,8 @@ pub(super) fn marked(statement: &str) -> String {
     [MARKER, statement].concat()
 }
 
-pub(super) async fn find(client: &mut Client, plan: &Plan, mark: &mut Mark) -> Result<Horizon, DbError> {
+/// Must be called in a transaction.
+pub(super) async fn find(client: &Client, plan: &Plan, mark: &mut Mark) -> Result<Horizon, DbError> {
     let mut holders = match mark.holders.take() {
         Some(holders) => still_open(client, holders).await?,
         None => list(client, plan).await?,
@@ -70,12 +71,11 @@ pub(super) async fn find(client: &mut Client, plan: &Plan, mark: &mut Mark) -> R
     Ok(horizon)
 }
 
-async fn list(client: &mut Client, plan: &Plan) -> Result<Vec<Holder>, DbError> {
-    let transaction = client.transaction().await?;
-    transaction.query_typed(&marked(&format!("SELECT FROM {} LIMIT 0", plan.input.from)), &[]).await?;
+async fn list(client: &Client, plan: &Plan) -> Result<Vec<Holder>, DbError> {
+    client.query_typed(&marked(&format!("SELECT FROM {} LIMIT 0", plan.input.from)), &[]).await?;
     let is_by_time = plan.time.is_some();
-    let rows = transaction.query_typed(&marked(HOLDERS), &[(&is_by_time, Type::BOOL), (&MARKER, Type::TEXT)]).await?;
-    transaction.commit().await?;
+    let rows = client.query_typed(&marked(HOLDERS), &[(&is_by_time, Type::BOOL), (&MARKER, Type::TEXT)]).await?;
+
     rows.iter().map(|row| holder(row, plan)).collect()
 }
 
@@ -101,7 +101,6 @@ fn holder(row: &Row, plan: &Plan) -> Result<Holder, DbError> {
         }
         None => format!("the prepared transaction {:?}", text(5)?),
     };
-    // A column may round its times to whole seconds.
-    let lowest = start.filter(|_| plan.time.is_some()).map(|start| plan.lowest_time(start - SECOND));
+    let lowest = start.and_then(|start| plan.lowest_time(start));
     Ok(Holder { id: row.try_get(0)?, lowest, label })
 }

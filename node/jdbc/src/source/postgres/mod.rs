@@ -9,106 +9,144 @@ use std::{pin::Pin, sync::Arc};
 use async_trait::async_trait;
 use futures_util::TryStreamExt;
 use tokio_postgres::{
-    RowStream,
+    Client, RowStream,
     types::{ToSql, Type},
 };
 
 use super::{
+    clock::DatabaseTime,
     config::Config,
     database::{Chunk, Database, Horizon, Mark, Rows},
     offset::Offset,
     plan::{Description, Input, Plan, Row, key_part},
     selection::{Selection, Table},
+    time::SECOND,
 };
-use crate::connection::{DbError, ErrorKind, Postgres, Watch};
+use crate::connection::{DbError, ErrorKind, Postgres};
 
-/// Fixes the text of values, and keeps a locked table from holding up the others.
-const PREPARE_SESSION: &str = "SET TimeZone = 'UTC'; SET bytea_output = hex; SET lock_timeout = '250ms'";
-/// Also returns the server's own offset from UTC, which applications probably use.
-const SERVER_ZONE: &str = "SELECT EXTRACT(timezone FROM now())::int8 * 1000000, now()";
+/// Fixes the text of values, keeps a locked table from holding up the others, and plans a cursor for all its rows.
+const LOCAL_SETTINGS: &str = "SET LOCAL TimeZone = 'UTC'; SET LOCAL bytea_output = hex; \
+    SET LOCAL lock_timeout = '250ms'; SET LOCAL cursor_tuple_fraction = 1";
+/// Runs without those settings, in the server's zone.
+const TIME: &str = "SELECT now(), EXTRACT(timezone FROM now() - interval '1 hour')::int8, \
+    EXTRACT(timezone FROM now())::int8, EXTRACT(timezone FROM now() + interval '1 hour')::int8";
+/// Bulk mode reads a cursor in parts of this size, because `statement_timeout` also counts the time that rows wait for Kafka.
+const FETCH_ROWS: usize = 1000;
 
 struct PostgresSource {
     connection: Postgres,
-    /// Whether the server's time zone agrees with `db.timezone`.
-    is_in_zone: bool,
+    /// The statements that start a transaction and apply the settings.
+    begin: String,
 }
 
-pub(super) async fn open(connection: Postgres, config: &Config) -> Result<Box<dyn Database>, DbError> {
-    let Postgres { client, watch, .. } = &connection;
-    let row = watch.run(client.query_typed_one(SERVER_ZONE, &[])).await?;
-    let now = key_part(&values::cell(&row, 1))?.unwrap_or_default();
-    let is_in_zone = config.formats.zone.local(now) - now == row.try_get::<_, i64>(0)?;
-    watch.run(client.batch_execute(PREPARE_SESSION)).await?;
-    if let Some(level) = &config.isolation {
-        let statement = format!("SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {level}");
-        watch.run(client.batch_execute(&statement)).await?;
-    }
-    Ok(Box::new(PostgresSource { connection, is_in_zone }))
+pub(super) fn open(connection: Postgres, config: &Config) -> Box<dyn Database> {
+    let isolation = config.isolation.as_ref().map(|level| format!(" ISOLATION LEVEL {level}")).unwrap_or_default();
+    let access = if config.settings.is_read_only() { " READ ONLY" } else { "" };
+    let begin = horizon::marked(&format!("BEGIN{isolation}{access}; {}; {LOCAL_SETTINGS}", connection.local_settings));
+    Box::new(PostgresSource { connection, begin })
 }
 
 #[async_trait]
 impl Database for PostgresSource {
     async fn tables(&mut self, selection: &Selection) -> Result<Vec<Table>, DbError> {
-        self.connection.watch.run(catalog::tables(&self.connection.client, selection)).await
+        self.connection.in_transaction(&self.begin, catalog::tables(&self.connection.client, selection)).await
     }
 
     async fn describe(&mut self, input: &Input) -> Result<Description, DbError> {
-        self.connection.watch.run(catalog::describe(&self.connection.client, input, self.is_in_zone)).await
+        self.connection.in_transaction(&self.begin, catalog::describe(&self.connection.client, input)).await
     }
 
-    async fn now(&mut self) -> Result<i64, DbError> {
-        Ok(self.key("SELECT now()".to_owned()).await?.unwrap_or_default())
+    async fn time(&mut self) -> Result<DatabaseTime, DbError> {
+        let Postgres { client, watch, .. } = &self.connection;
+        let row = watch.run(client.query_typed_one(&horizon::marked(TIME), &[])).await?;
+        let offset = |position: usize| row.try_get::<_, i64>(position).map(|seconds| seconds * SECOND);
+        let now = key_part(&values::cell(&row, 0))?.unwrap_or_default();
+        Ok(DatabaseTime { now, server_offsets: Some([offset(1)?, offset(2)?, offset(3)?]) })
     }
 
     async fn key(&mut self, statement: String) -> Result<Option<i64>, DbError> {
-        let Postgres { client, watch, .. } = &self.connection;
-        let row = watch.run(client.query_typed_one(&horizon::marked(&statement), &[])).await?;
-        key_part(&values::cell(&row, 0))
+        let selecting = async {
+            let row = self.connection.client.query_typed_one(&horizon::marked(&statement), &[]).await?;
+            key_part(&values::cell(&row, 0))
+        };
+        self.connection.in_transaction(&self.begin, selecting).await
     }
 
     async fn horizon(&mut self, plan: &Plan, _after: &Offset, mark: &mut Mark) -> Result<Horizon, DbError> {
-        self.connection.watch.run(horizon::find(&mut self.connection.client, plan, mark)).await
+        self.connection.in_transaction(&self.begin, horizon::find(&self.connection.client, plan, mark)).await
     }
 
     async fn select<'a>(&'a mut self, plan: &Arc<Plan>, statement: String) -> Result<Box<dyn Rows + 'a>, DbError> {
-        let Postgres { client, watch, .. } = &self.connection;
-        let parameters: [(&(dyn ToSql + Sync), Type); 0] = [];
-        let stream = Box::pin(watch.run(client.query_typed_raw(&horizon::marked(&statement), parameters)).await?);
-        let (plan, chunk) = (Arc::clone(plan), Chunk::new());
-        Ok(Box::new(PostgresRows { stream: Some(stream), watch, plan, chunk, is_checked: false }))
+        let client = &self.connection.client;
+        let starting = async {
+            client.batch_execute(&self.begin).await?;
+            if !plan.config.mode.is_bulk() {
+                return stream(client, &statement).await;
+            }
+            client
+                .execute_typed(&horizon::marked(&format!("DECLARE bulk NO SCROLL CURSOR FOR {statement}")), &[])
+                .await?;
+            fetch(client).await
+        };
+        Ok(Box::new(PostgresRows {
+            stream: Some(self.connection.run_or_roll_back(starting).await?),
+            streamed: 0,
+            connection: &self.connection,
+            plan: Arc::clone(plan),
+            chunk: Chunk::new(),
+        }))
     }
 }
 
+async fn stream(client: &Client, statement: &str) -> Result<Pin<Box<RowStream>>, DbError> {
+    let parameters: [(&(dyn ToSql + Sync), Type); 0] = [];
+    Ok(Box::pin(client.query_typed_raw(&horizon::marked(statement), parameters).await?))
+}
+
+async fn fetch(client: &Client) -> Result<Pin<Box<RowStream>>, DbError> {
+    stream(client, &format!("FETCH {FETCH_ROWS} FROM bulk")).await
+}
+
+/// The rows of a statement, whose transaction ends with them.
 struct PostgresRows<'a> {
-    /// None after its end.
+    /// None after the last row.
     stream: Option<Pin<Box<RowStream>>>,
-    watch: &'a Watch,
+    /// How many rows this stream has had.
+    streamed: usize,
+    connection: &'a Postgres,
     plan: Arc<Plan>,
     chunk: Chunk,
-    /// Whether the types of the result have been compared with the plan's.
-    is_checked: bool,
 }
 
 #[async_trait]
 impl Rows for PostgresRows<'_> {
     async fn next(&mut self) -> Result<Vec<Row>, DbError> {
+        let connection = self.connection;
         let reading = async {
-            while let Some(stream) = &mut self.stream {
+            // It is dropped after an error, because the rollback would wait behind its unread rows.
+            while let Some(mut stream) = self.stream.take() {
                 let Some(row) = stream.try_next().await? else {
-                    self.stream = None;
-                    break;
+                    if self.plan.config.mode.is_bulk() && std::mem::take(&mut self.streamed) == FETCH_ROWS {
+                        self.stream = Some(fetch(&connection.client).await?);
+                    } else {
+                        connection.client.batch_execute("COMMIT").await?;
+                    }
+                    continue;
                 };
                 let mut types = row.columns().iter().zip(&self.plan.description.wire_types);
-                if !self.is_checked && types.any(|(column, expected)| values::wire_type(column.type_()) != *expected) {
+                if self.streamed == 0 && types.any(|(column, expected)| values::wire_type(column.type_()) != *expected)
+                {
                     return Err(DbError::new(ErrorKind::Blocked, "the type of a column has just changed"));
                 }
-                self.is_checked = true;
-                if !self.chunk.add(self.plan.row(|position| values::cell(&row, position))?) {
+                self.streamed += 1;
+                let has_room = self.chunk.add(self.plan.row(|position| values::cell(&row, position))?);
+                self.stream = Some(stream);
+                if !has_room {
                     break;
                 }
             }
             Ok(self.chunk.take())
         };
-        self.watch.run(reading).await
+        connection.run_or_roll_back(reading).await
     }
 }

@@ -70,7 +70,7 @@ fn representation(of: &Type, modifier: i32) -> (Kind, Option<&'static [Type]>) {
         Type::INT8 | Type::OID => (Kind::Integer(Width::Int64), const { &[Type::INT8] }),
         Type::FLOAT4 => (Kind::Float32, const { &[Type::FLOAT4] }),
         Type::FLOAT8 => (Kind::Float64, const { &[Type::FLOAT8] }),
-        Type::MONEY => (Kind::Float64, const { &[Type::NUMERIC, Type::FLOAT8] }),
+        Type::MONEY => (Kind::Money, const { &[Type::NUMERIC, Type::TEXT] }),
         Type::NUMERIC => (numeric(modifier), const { &[Type::TEXT] }),
         Type::BYTEA => (Kind::Bytes, const { &[Type::BYTEA] }),
         Type::DATE => (Kind::Date, const { &[Type::DATE] }),

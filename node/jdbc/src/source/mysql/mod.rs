@@ -1,6 +1,8 @@
 //! Reading from MySQL and MariaDB.
 
-use std::{sync::Arc, time::Duration};
+mod horizon;
+
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use mysql_async::{
@@ -11,6 +13,7 @@ use mysql_async::{
 use twinfeed_transform::data::Type;
 
 use super::{
+    clock::DatabaseTime,
     column::{Column, Kind},
     config::Config,
     convert::Cell,
@@ -18,7 +21,6 @@ use super::{
     offset::Offset,
     plan::{Description, Input, Plan, Row, key_part, reference},
     selection::{Selection, Table},
-    sql,
     time::{self, DAY, SECOND},
 };
 use crate::connection::{DbError, Dialect, MySql, TableType, Watch, ZeroDates};
@@ -29,10 +31,11 @@ const TABLES: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE = 'VIEW', BINA
     FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED', 'VIEW') \
     AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') AND TABLE_SCHEMA LIKE ? \
     ORDER BY 1, 2";
-/// How long an insert may take from getting its id to writing its row, before which nothing shows it.
-const INSERT_TIME: Duration = Duration::from_millis(500);
-/// How many keys are checked for uncommitted rows at a time.
-const CENSUS_KEYS: usize = 100_000;
+/// The session is in UTC. The global zone is the one that other sessions start with.
+const TIME: &str = "SELECT now, TIMESTAMPDIFF(SECOND, past, CONVERT_TZ(past, '+00:00', @@global.time_zone)), \
+    TIMESTAMPDIFF(SECOND, now, CONVERT_TZ(now, '+00:00', @@global.time_zone)), \
+    TIMESTAMPDIFF(SECOND, soon, CONVERT_TZ(soon, '+00:00', @@global.time_zone)) \
+    FROM (SELECT NOW(6) - INTERVAL 1 HOUR AS past, NOW(6) AS now, NOW(6) + INTERVAL 1 HOUR AS soon) t";
 const BINARY_CHARACTER_SET: u16 = 63;
 /// The most bytes that a `VARCHAR` can report.
 const NARROW_BYTES_MAX: u32 = 4 * 65_535;
@@ -40,6 +43,8 @@ const NARROW_BYTES_MAX: u32 = 4 * 65_535;
 struct MySqlSource {
     connection: MySql,
     is_tinyint_boolean: bool,
+    /// Whether the user has the privilege `PROCESS`, and so sees the statements of other users.
+    sees_statements: bool,
 }
 
 pub(super) async fn open(mut connection: MySql, config: &Config) -> Result<Box<dyn Database>, DbError> {
@@ -48,23 +53,8 @@ pub(super) async fn open(mut connection: MySql, config: &Config) -> Result<Box<d
     if let Some(level) = &config.isolation {
         watch.run(conn.query_drop(format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}"))).await?;
     }
-    Ok(Box::new(MySqlSource { connection, is_tinyint_boolean: config.settings.is_tinyint_boolean() }))
-}
-
-impl MySqlSource {
-    /// Runs [`sql::census`] at an isolation level.
-    async fn census(&mut self, level: &str, statement: &str) -> Result<Vec<(i64, i64)>, DbError> {
-        let MySql { conn, watch } = &mut self.connection;
-        let counting = async {
-            conn.query_drop(format!("SET TRANSACTION ISOLATION LEVEL {level}")).await?;
-            let (mut result, mut counts) = (conn.exec_iter(statement, ()).await?, Vec::new());
-            while let Some(row) = result.next().await? {
-                counts.push((key_at(&row, 0)?.unwrap_or_default(), key_at(&row, 1)?.unwrap_or_default()));
-            }
-            Ok::<_, DbError>(counts)
-        };
-        watch.run(counting).await
-    }
+    let sees_statements = watch.run(horizon::has_process_privilege(conn)).await?;
+    Ok(Box::new(MySqlSource { connection, is_tinyint_boolean: config.settings.is_tinyint_boolean(), sees_statements }))
 }
 
 #[async_trait]
@@ -90,8 +80,13 @@ impl Database for MySqlSource {
         watch.run(describing).await
     }
 
-    async fn now(&mut self) -> Result<i64, DbError> {
-        Ok(self.key("SELECT UTC_TIMESTAMP(6)".to_owned()).await?.unwrap_or_default())
+    async fn time(&mut self) -> Result<DatabaseTime, DbError> {
+        let MySql { conn, watch } = &mut self.connection;
+        let row: Option<mysql_async::Row> = watch.run(conn.exec_first(TIME, ())).await?;
+        let number =
+            |position| row.as_ref().map_or(Ok(None), |row| key_at(row, position)).map(Option::unwrap_or_default);
+        let server_offsets = Some([number(1)? * SECOND, number(2)? * SECOND, number(3)? * SECOND]);
+        Ok(DatabaseTime { now: number(0)?, server_offsets })
     }
 
     async fn key(&mut self, statement: String) -> Result<Option<i64>, DbError> {
@@ -100,25 +95,9 @@ impl Database for MySqlSource {
         row.map_or(Ok(None), |row| key_at(&row, 0))
     }
 
-    /// Ends before the first key that has more rows in a dirty read than in a later committed one. This takes no locks.
     async fn horizon(&mut self, plan: &Plan, after: &Offset, mark: &mut Mark) -> Result<Horizon, DbError> {
-        if plan.time.is_none() && mark.taken.elapsed() < INSERT_TIME {
-            return Ok(Horizon::default());
-        }
-        let written = self.census("READ UNCOMMITTED", &sql::census(plan, after, mark.last, CENSUS_KEYS)).await?;
-        let last = written.get(CENSUS_KEYS - 1).map_or(mark.last, |(key, _)| *key);
-        let committed = self.census("READ COMMITTED", &sql::census(plan, after, last, 2 * CENSUS_KEYS)).await?;
-        let committed_rows = |key| committed.binary_search_by_key(key, |(key, _)| *key).map_or(0, |at| committed[at].1);
-        Ok(match written.iter().position(|(key, rows)| committed_rows(key) < *rows) {
-            None => Horizon { last: Some(last), held_by: None },
-            Some(position) => {
-                let key = written[position].0;
-                let row =
-                    if plan.time.is_some() { format!("timestamp {}", time::print(key)) } else { format!("id {key}") };
-                let held_by = Some(format!("the open transaction that has written {row}"));
-                Horizon { last: position.checked_sub(1).map(|previous| written[previous].0), held_by }
-            }
-        })
+        let MySql { conn, watch } = &mut self.connection;
+        watch.run(horizon::find(conn, self.sees_statements, plan, after, mark)).await
     }
 
     async fn select<'a>(&'a mut self, plan: &Arc<Plan>, statement: String) -> Result<Box<dyn Rows + 'a>, DbError> {
