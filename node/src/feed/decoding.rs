@@ -4,7 +4,7 @@
 use std::io::{self, Read};
 
 use bytes::Bytes;
-use flate2::bufread::{DeflateDecoder, GzDecoder, ZlibDecoder};
+use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 use zstd_safe::{DCtx, DParameter, InBuffer, OutBuffer, get_error_name};
 
 use super::deflate::Inflater;
@@ -85,7 +85,7 @@ fn invalid(format: impl std::fmt::Display, why: impl std::fmt::Display) -> Error
 fn inflated(frame: &Frame, how: Compression, message_bytes_max: usize) -> Result<Frame, Error> {
     let compressed: &[u8] = &frame.payload;
     let content = match how {
-        Compression::Gzip => read(GzDecoder::new(compressed), message_bytes_max),
+        Compression::Gzip => read(MultiGzDecoder::new(compressed), message_bytes_max),
         Compression::Zlib => read(ZlibDecoder::new(compressed), message_bytes_max),
         Compression::Deflate => read(DeflateDecoder::new(compressed), message_bytes_max),
     };
@@ -159,6 +159,24 @@ mod tests {
             }
         }
         .expect("writing to memory cannot fail")
+    }
+
+    #[test]
+    fn every_member_of_a_gzip_message_is_read() {
+        let members = [compressed(Compression::Gzip, b"one, "), compressed(Compression::Gzip, b"two")].concat();
+        assert_eq!(opened(Compression::Gzip, members), Ok((FrameKind::Text, Bytes::from_static(b"one, two"))));
+    }
+
+    #[test]
+    fn a_final_deflate_block_ends_neither_the_message_nor_the_window() {
+        // "Hello" in a final block, and a block that repeats the five bytes before it (RFC 7692, 7.2.3).
+        let (hello, again) = ([0xf3, 0x48, 0xcd, 0xc9, 0xc9, 0x07, 0x00], [0xf2, 0x00, 0x11, 0x00, 0x00]);
+        let mut inflater = Inflater::new();
+        assert_eq!(inflater.inflate(&[&hello[..], &again].concat(), 100).unwrap(), b"HelloHello");
+        for end in [&[][..], &[0]] {
+            assert_eq!(inflater.inflate(&[&hello, end].concat(), 100).unwrap(), b"Hello");
+            assert_eq!(inflater.inflate(&again, 100).unwrap(), b"Hello");
+        }
     }
 
     #[test]
