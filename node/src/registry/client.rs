@@ -1,5 +1,7 @@
 //! The calls of Confluent's Schema Registry API.
 
+use std::{sync::OnceLock, time::Duration};
+
 use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -60,13 +62,15 @@ pub(super) struct RegistryClient<'a> {
     spec: &'a RegistrySpec,
     dial: &'a DialOptions,
     http: Client<'a>,
+    /// Receives the first `Retry-After` of a response.
+    retry_after: &'a OnceLock<Duration>,
 }
 
 impl<'a> RegistryClient<'a> {
-    pub(super) fn new(spec: &'a RegistrySpec, dial: &'a DialOptions) -> Self {
+    pub(super) fn new(spec: &'a RegistrySpec, dial: &'a DialOptions, retry_after: &'a OnceLock<Duration>) -> Self {
         let (proxy, ca_file) = (spec.proxy.as_ref(), spec.ca_file.as_deref());
         let http = Client { proxy, ca_file, connect_ms: spec.connect_ms, step_ms: spec.read_ms, ..dial.client() };
-        Self { spec, dial, http }
+        Self { spec, dial, http, retry_after }
     }
 
     pub(super) async fn schema(&self, request: &SchemaRequest) -> Result<RegisteredSchema, SchemaError> {
@@ -88,7 +92,13 @@ impl<'a> RegistryClient<'a> {
         let Body { id: Some(id), schema: Some(text), format, references, .. } = body else {
             return Err(SchemaError::Refused("the schema registry's response has no id or no schema".to_owned()));
         };
-        Ok(RegisteredSchema { id, format, text, references: self.references(references.unwrap_or_default()).await? })
+        let subject = if let SchemaQuery::Latest { subject } = &request.query { subject } else { "" };
+        Ok(RegisteredSchema {
+            id,
+            format,
+            text,
+            references: self.references(in_context_of(subject, references)).await?,
+        })
     }
 
     async fn post(&self, path: &str, schema: &str, format: SchemaFormat) -> Result<Body, CallError> {
@@ -115,9 +125,13 @@ impl<'a> RegistryClient<'a> {
                 return Err(SchemaError::Refused(format!("the schema has more than {REFERENCES_MAX} references")));
             }
             let version = if version < 0 { "latest".to_owned() } else { version.to_string() };
-            let body = self.call(&path(&subject, &format!("/versions/{version}")), None).await?;
+            // Old records still need a version that has been soft-deleted.
+            let body = self.call(&path(&subject, &format!("/versions/{version}?deleted=true")), None).await?;
             seen.push(name.clone());
-            open.push((Some((name, body.schema.unwrap_or_default())), body.references.unwrap_or_default().into_iter()));
+            open.push((
+                Some((name, body.schema.unwrap_or_default())),
+                in_context_of(&subject, body.references).into_iter(),
+            ));
         }
         Ok(done)
     }
@@ -134,6 +148,9 @@ impl<'a> RegistryClient<'a> {
                     continue;
                 }
             };
+            if let Some(delay) = response.retry_after() {
+                self.retry_after.get_or_init(|| delay);
+            }
             let (status, parsed) = (response.status, serde_json::from_slice::<Body>(&response.body).ok());
             last = format!("the schema registry {} {}, for {path}", url.public, response.refusal(&sent));
             match parsed {
@@ -191,6 +208,17 @@ impl<'a> RegistryClient<'a> {
         bearer.iter().filter(|_| response.status == StatusCode::UNAUTHORIZED).for_each(|bearer| bearer.refused());
         Ok(response)
     }
+}
+
+/// Gives the references that name no context that of the subject which refers to them, such as `:.shop:`.
+fn in_context_of(subject: &str, references: Option<Vec<Reference>>) -> Vec<Reference> {
+    let mut references = references.unwrap_or_default();
+    if let Some((context, _)) = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')) {
+        for reference in references.iter_mut().filter(|it| !it.subject.starts_with(":.")) {
+            reference.subject = format!(":.{context}:{}", reference.subject);
+        }
+    }
+    references
 }
 
 fn path(subject: &str, rest: &str) -> String {

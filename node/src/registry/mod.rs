@@ -5,7 +5,7 @@ mod client;
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -28,7 +28,9 @@ use crate::{
     supervise::{Spawner, TaskKind},
 };
 
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The delay before another attempt doubles up to the maximum. A longer `Retry-After` takes precedence.
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 /// How long the result of a fetch is kept. An unknown id is asked for again after that.
 const RESULT_AGE_MAX: Duration = Duration::from_secs(10);
 
@@ -116,24 +118,33 @@ impl Shared {
     }
 
     async fn fetch_until_done(&self, request: &SchemaRequest, key: &str) {
+        let mut delay = RETRY_DELAY_MIN;
         loop {
-            let result = self.fetch(request, key).await;
+            let retry_after = OnceLock::new();
+            let result = self.fetch(request, key, &retry_after).await;
             let ended_at = matches!(result, Ok(_) | Err(SchemaError::UnknownId(_))).then(Instant::now);
             self.fetches().insert(key.to_owned(), Fetch { result: Some(result), ended_at });
             self.changed.notify_all();
             if ended_at.is_some() {
                 return;
             }
-            tokio::time::sleep(RETRY_DELAY).await;
+            tokio::time::sleep(delay.max(retry_after.into_inner().unwrap_or_default())).await;
+            delay = (2 * delay).min(RETRY_DELAY_MAX);
         }
     }
 
     /// Fetches and stores a schema, and returns the stored one, which another node may have fetched earlier.
-    async fn fetch(&self, request: &SchemaRequest, key: &str) -> Result<RegisteredSchema, SchemaError> {
+    async fn fetch(
+        &self,
+        request: &SchemaRequest,
+        key: &str,
+        retry_after: &OnceLock<Duration>,
+    ) -> Result<RegisteredSchema, SchemaError> {
         let (Connector { name, revision, config, .. }, raft) = (&self.connector, &self.node.raft);
         let spec = RegistrySpec::of(config, request.converter);
         let spec = spec.ok_or_else(|| SchemaError::Refused(format!("{} has no valid registry", request.converter)))?;
-        let fetched = RegistryClient::new(&spec, &self.node.dial.for_connector(name)).schema(request).await?;
+        let fetched =
+            RegistryClient::new(&spec, &self.node.dial.for_connector(name), retry_after).schema(request).await?;
         let schema = serde_json::to_string(&fetched).unwrap_or_default();
         let command = Command::StoreSchema { name: name.clone(), revision: *revision, key: key.to_owned(), schema };
         let proposal = Proposal { request_id: String::new(), asked: 0, proposed_at_ms: wall_ms(), command };

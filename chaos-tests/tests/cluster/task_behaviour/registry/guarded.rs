@@ -1,9 +1,9 @@
 //! Logins, TLS and outages, against `guarded.py`.
 
-use std::{fs, process::Command};
+use std::{fs, process::Command, time::Duration};
 
 use serde_json::{Value, json};
-use twinfeed_chaos::harness::Process;
+use twinfeed_chaos::harness::{Process, sleep_for};
 
 use super::{super::fixture::Fixture, LATEST, converted, servers::HERE};
 
@@ -103,4 +103,20 @@ fn an_outage_makes_tasks_wait_and_only_bad_records_become_dead_letters() {
     fs::write(fixture.path("in"), "{\"n\":1}\n{\"n\":\"private\"}\n{\"n\":2}\n").unwrap();
     fixture.cluster.start_node("n1").unwrap();
     fixture.wait_file("out", "Struct{n=1}\nStruct{n=2}\n");
+}
+
+#[test]
+fn deleted_references_are_found_in_their_context_and_retry_after_is_obeyed() {
+    let fixture = Fixture::start(1);
+    let (_server, origin) = start(&fixture);
+    fs::write(fixture.path("in"), "{\"n\":1}\n").unwrap();
+    for (name, id) in [("limited", "19"), ("referring", "18")] {
+        let keys = [("bearer.auth.token", "issued-token"), ("use.schema.id", id)];
+        fixture.put(name, &with_registry(&fixture, source(&fixture, name), &format!("{origin}/base"), &keys));
+    }
+    fixture.wait_values("referring", &["\0\0\0\0\x12\x02"]);
+    fixture.wait_message("limited", "answered 429");
+    // Without the header, two more calls would come in this time.
+    sleep_for(Duration::from_secs(4));
+    assert_eq!(fs::read_to_string(fixture.path("calls")).unwrap(), "call\n");
 }

@@ -1,6 +1,7 @@
 //! The converters that use a schema registry: against a real one and Confluent's Python client, and behind a login.
 
 mod guarded;
+mod random_schemas;
 mod real;
 mod servers;
 

@@ -77,15 +77,20 @@ impl Registry {
 
     /// Runs `client.py`, and returns what it prints.
     pub(super) fn python(&self, verb: &str, arguments: &[&str]) -> Value {
-        let libraries = cache::filled("confluent-python-2.16.2", |directory| {
-            let mut pip = Command::new("python3");
-            pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory);
-            cache::run(pip.args(["--requirement", &format!("{HERE}/requirements.txt")]))
-        });
-        let mut python = Command::new("python3");
-        python.env("PYTHONPATH", libraries.unwrap()).arg(format!("{HERE}/client.py"));
-        let output = python.args([verb, &self.url(), Broker::shared().bootstrap()]).args(arguments).output().unwrap();
-        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-        serde_json::from_slice(&output.stdout).unwrap_or_default()
+        run_python("client.py", &[&[verb, &self.url(), Broker::shared().bootstrap()], arguments].concat())
     }
+}
+
+/// Runs a script with Confluent's client installed, and returns the JSON that it prints.
+pub(super) fn run_python(script: &str, arguments: &[&str]) -> Value {
+    let libraries = cache::filled("confluent-python-2.16.2", |directory| {
+        let mut pip = Command::new("python3");
+        pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory);
+        cache::run(pip.args(["--requirement", &format!("{HERE}/requirements.txt")]))
+    });
+    let mut python = Command::new("python3");
+    python.env("PYTHONPATH", libraries.unwrap()).arg(format!("{HERE}/{script}"));
+    let output = python.args(arguments).output().unwrap();
+    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
