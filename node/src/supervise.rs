@@ -288,6 +288,8 @@ pub struct Supervisor {
 #[derive(Debug, Clone)]
 pub struct Spawner {
     shared: Arc<Shared>,
+    /// Takes the place of the runtime of each kind.
+    runtime: Option<Handle>,
 }
 
 /// A handle to stop a task or wait for its end. Dropping it leaves the task running.
@@ -343,7 +345,7 @@ impl Supervisor {
 
     /// Returns a handle for starting tasks.
     pub fn spawner(&self) -> Spawner {
-        Spawner { shared: self.shared.clone() }
+        Spawner { shared: self.shared.clone(), runtime: None }
     }
 
     /// Waits for the first failure of a task that the node cannot work without.
@@ -385,6 +387,11 @@ impl Drop for Supervisor {
 }
 
 impl Spawner {
+    /// Returns a spawner whose tasks all run on one runtime.
+    pub(crate) fn on(&self, runtime: Handle) -> Self {
+        Self { shared: self.shared.clone(), runtime: Some(runtime) }
+    }
+
     /// Starts a task. `work` receives the token that asks it to stop. If its kind has already been stopped, the token
     /// is already cancelled.
     pub fn spawn<W, F>(&self, kind: TaskKind, name: impl Into<String>, work: W) -> TaskHandle
@@ -407,8 +414,8 @@ impl Spawner {
             end.report(Ended { kind, name, outcome });
         };
         #[expect(clippy::disallowed_methods, reason = "the only place where tasks are spawned")]
-        match &self.shared.runtimes {
-            Some(runtimes) => drop(tracker.spawn_on(task, runtimes.of(kind))),
+        match self.runtime.as_ref().or(self.shared.runtimes.as_ref().map(|runtimes| runtimes.of(kind))) {
+            Some(runtime) => drop(tracker.spawn_on(task, runtime)),
             None => drop(tracker.spawn(task)),
         }
         TaskHandle { stop, outcome: outcome_seen }

@@ -12,7 +12,7 @@ use crate::{
     health::ClusterSnapshot,
     kafka::{
         self, TopicCreation,
-        task::{GroupOffset, SinkGroup, SourceOffsets, TaskProducer, blocking, consumer_settings},
+        task::{GroupOffset, SinkGroup, SourceOffsets, TaskProducer, blocking, consumer_settings, fence},
     },
     model::{
         classes::class_of,
@@ -176,7 +176,8 @@ impl OffsetStore {
         }
         let log = self.source_log()?;
         // A task on a frozen node could otherwise still commit.
-        log.fence(&log.read()?.producers().collect::<Vec<_>>())?;
+        let before = log.read()?;
+        fence(&self.options, &log, &before.producers().collect::<Vec<_>>(), &before)?;
         let id = format!("twinfeed.{}.{}/offsets", self.options.cluster, self.name);
         let (producer, stored) = (TaskProducer::open(&self.options, Some(&id), [log.topic()])?, log.read()?);
         let removal = |it: twinfeed_connectors::SourceOffset| ConnectorOffset { partition: it.partition, offset: None };

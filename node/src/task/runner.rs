@@ -1,6 +1,9 @@
 //! Runs one task under one epoch: an attempt from the stored offsets, and after an error a delay and another attempt.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use tokio_util::sync::CancellationToken;
 use twinfeed_connectors::{AllowedPaths, Connector, TaskContext, TaskError};
@@ -54,6 +57,8 @@ pub(super) struct Runner {
     pub(super) settings: TaskSettings,
     pub(super) status: Arc<Status>,
     pub(super) topics: Topics,
+    /// Whether an attempt of a source has begun to repair a transaction, which the next one must finish.
+    pub(super) is_repair_due: Arc<AtomicBool>,
     pub(super) schemas: Arc<dyn SchemaSource>,
 }
 

@@ -19,7 +19,9 @@ use super::{
 use crate::{
     kafka::{
         TopicInfo,
-        task::{ProducerIdentity, SourceOffsets, StoredOffsets, TaskProducer, TaskRecord, blocking},
+        task::{
+            ProducerIdentity, Repair, Repaired, SourceOffsets, StoredOffsets, TaskProducer, TaskRecord, blocking, fence,
+        },
     },
     model::{
         spec::{TaskSpec, check_topic_name},
@@ -48,6 +50,7 @@ struct Ready {
 /// The producer of an attempt, and the offsets from which it started.
 struct Log {
     producer: TaskProducer,
+    identity: ProducerIdentity,
     offsets: SourceOffsets,
     stored: StoredOffsets,
 }
@@ -75,37 +78,64 @@ async fn take_over(attempt: &Attempt<'_>) -> Result<Log, TaskError> {
     let topic = spec.offsets_topic.clone().unwrap_or_else(default_topic);
     let (creation, known) = (topics::creation(spec, &topic, kafka), runner.topics.names());
     let (options, name) = (kafka.clone(), context.connector.clone());
-    let (mut log, earlier) = blocking(move || {
+    let is_due = runner.is_repair_due.clone();
+    let (mut log, earlier, repaired) = blocking(move || {
         let offsets = SourceOffsets::open(&options, &topic, &name, &creation)?;
         let topics = known.iter().map(AsRef::as_ref).chain([offsets.topic()]);
         let producer = TaskProducer::open(&options, Some(&me.transactional_id), topics)?;
-        let stored = offsets.read()?;
+        let repair =
+            Repair { options: &options, offsets: &offsets, producer: &producer, identity: &me, is_due: &is_due };
+        repair.close_offsets()?;
+        let mut stored = offsets.read()?;
         if let Some(later) = stored.producers().find_map(|listed| listed.supersedes(&me)) {
             return Err(TaskError::Fenced(format!(
                 "epoch {later} has taken over the offsets: the connector has changed, or its cluster was restored or \
                  recovered elsewhere; if this cluster is the current one, set cluster.epoch_floor to that epoch"
             )));
         }
+        let repaired = repair.complete_last_transaction(&stored)?;
+        if repaired.is_some() {
+            stored = offsets.read()?;
+        }
         if !stored.producers().any(|listed| listed == me) {
             producer.write(&[offsets.producer_record(&stored, &me, true)])?;
         }
         let earlier: Vec<_> = stored.producers().filter(|listed| listed.generation != me.generation).collect();
-        Ok((Log { producer, offsets, stored }, earlier))
+        Ok((Log { producer, identity: me, offsets, stored }, earlier, repaired))
     })
     .await?;
+    report_repairs(attempt, repaired);
     // This producer is listed, so the tasks of any later configuration will find and fence it.
     runner.confirm().await?;
-    blocking(move || {
-        if !earlier.is_empty() {
-            log.offsets.fence(&earlier)?;
-            let removals: Vec<_> =
-                earlier.iter().map(|it| log.offsets.producer_record(&log.stored, it, false)).collect();
-            log.producer.write(&removals)?;
-            log.stored = log.offsets.read()?;
-        }
-        Ok(log)
+    if earlier.is_empty() {
+        return Ok(log);
+    }
+    let options = kafka.clone();
+    let (log, repaired) = blocking(move || {
+        let repaired = fence(&options, &log.offsets, &earlier, &log.stored)?;
+        let removals: Vec<_> = earlier.iter().map(|it| log.offsets.producer_record(&log.stored, it, false)).collect();
+        log.producer.write(&removals)?;
+        log.stored = log.offsets.read()?;
+        Ok((log, repaired))
     })
-    .await
+    .await?;
+    report_repairs(attempt, repaired);
+    Ok(log)
+}
+
+fn report_repairs(attempt: &Attempt<'_>, repairs: impl IntoIterator<Item = Repaired>) {
+    const PARTLY: &str = "finished the last transaction in only some of its partitions";
+    let status = &attempt.runner.status;
+    for repaired in repairs {
+        match repaired {
+            Repaired::Rewritten(count) => {
+                status.event("task.notice", &format!("has written {count} records again, because Kafka had {PARTLY}"))
+            }
+            Repaired::Unverified(why) => {
+                status.gap(&format!("may have lost or repeated records: Kafka may have {PARTLY}, and it {why}"))
+            }
+        }
+    }
 }
 
 async fn read(
@@ -253,7 +283,11 @@ async fn write(attempt: &Attempt<'_>, mut log: Arc<Log>, mut ready: mpsc::Receiv
         records.extend(offsets.into_values());
         if !records.is_empty() {
             let log = log.clone();
-            status.step("Kafka", blocking(move || log.producer.write(&records))).await?;
+            let writing = move || {
+                let listing = |manifest: &_| Some(log.offsets.manifest_record(&log.stored, &log.identity, manifest));
+                log.producer.write_with_manifest(&records, listing)
+            };
+            status.step("Kafka", blocking(writing)).await?;
         }
         if counts.written + counts.filtered + counts.skipped > 0 {
             status.committed(counts, polls.iter().flat_map(|poll| &poll.topics).map(AsRef::as_ref));

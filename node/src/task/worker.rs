@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tokio::sync::watch;
+use tokio::{
+    runtime::{Builder, Runtime},
+    sync::watch,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -32,9 +35,33 @@ pub(crate) struct TaskWorker {
     raft: RaftHandle,
     settings: TaskSettings,
     spawner: Spawner,
+    runtime: TaskRuntime,
     registries: Registries,
     running: BTreeMap<TaskId, RunningTask>,
     reports: watch::Sender<TaskReports>,
+}
+
+/// The threads of the tasks, which start with the first one. Tasks convert rows and block on Kafka, so on the streams' runtime
+/// they would delay feeds, and use up the threads that resolve their hosts.
+struct TaskRuntime(Option<Runtime>);
+
+impl TaskRuntime {
+    fn get(&mut self) -> std::io::Result<&Runtime> {
+        let runtime = match self.0.take() {
+            Some(runtime) => runtime,
+            None => Builder::new_multi_thread().enable_all().thread_name("tasks").build()?,
+        };
+        Ok(self.0.insert(runtime))
+    }
+}
+
+impl Drop for TaskRuntime {
+    fn drop(&mut self) {
+        // An ordinary drop would wait for blocking calls, which is not allowed on a runtime.
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
 }
 
 struct RunningTask {
@@ -47,7 +74,15 @@ struct RunningTask {
 impl TaskWorker {
     pub(crate) fn new(raft: RaftHandle, settings: TaskSettings, spawner: Spawner) -> Self {
         let registries = Registries::new(raft.clone(), settings.dial.clone(), spawner.clone(), SCHEMA_PATIENCE);
-        Self { raft, settings, spawner, registries, running: BTreeMap::new(), reports: watch::Sender::default() }
+        Self {
+            raft,
+            settings,
+            spawner,
+            runtime: TaskRuntime(None),
+            registries,
+            running: BTreeMap::new(),
+            reports: watch::Sender::default(),
+        }
     }
 
     pub(crate) fn reports(&self) -> watch::Receiver<TaskReports> {
@@ -66,7 +101,7 @@ impl TaskWorker {
             }
             // While the log is replayed, the state shows assignments of the past.
             if self.raft.has_replayed_log() {
-                self.reconcile();
+                self.reconcile()?;
                 self.publish();
             }
         }
@@ -77,7 +112,7 @@ impl TaskWorker {
         Ok(())
     }
 
-    fn reconcile(&mut self) {
+    fn reconcile(&mut self) -> std::io::Result<()> {
         let (state, me) = (self.raft.state().borrow().clone(), self.raft.node_id());
         let mine = state.running_tasks().filter(|task| task.node() == Some(me));
         let wanted: BTreeMap<TaskId, Task<'_>> = mine.map(|task| (task.id(), task)).collect();
@@ -93,13 +128,15 @@ impl TaskWorker {
         self.running.retain(|_, running| !(running.is_stopping && running.handle.is_ended()));
         for (id, task) in wanted {
             if !self.running.contains_key(&id) {
-                let started = self.start(&task);
+                let spawner = self.spawner.on(self.runtime.get()?.handle().clone());
+                let started = self.start(&task, &spawner);
                 self.running.insert(id, started);
             }
         }
+        Ok(())
     }
 
-    fn start(&self, task: &Task<'_>) -> RunningTask {
+    fn start(&self, task: &Task<'_>, spawner: &Spawner) -> RunningTask {
         let (id, epoch, settings) = (task.id(), task.epoch(), self.settings.clone());
         let status = Arc::new(Status::new(id.clone(), settings.node.clone(), epoch, settings.emit.clone()));
         let name = id.to_string();
@@ -112,9 +149,10 @@ impl TaskWorker {
             settings,
             status: status.clone(),
             topics: Topics::default(),
+            is_repair_due: Arc::default(),
             schemas: self.registries.source(task.connector),
         };
-        let handle = self.spawner.spawn(TaskKind::Writer, name, |stop| async move {
+        let handle = spawner.spawn(TaskKind::Writer, name, |stop| async move {
             runner.run(stop).await;
             Ok(())
         });

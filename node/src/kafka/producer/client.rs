@@ -13,7 +13,6 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    thread,
     time::{Duration, Instant},
 };
 
@@ -29,7 +28,9 @@ use super::{
     diagnosis::Diagnosis,
     leadership::{KnownLeaders, LeaderCheck},
     transaction::{QUERY_MS_MAX, REPORTS_MS_MAX, Transaction},
-    visibility::{PartitionSpan, poll_stable_offsets, wait_for_markers},
+    visibility::{
+        CLEARS_MAX, OTHERS_MS_MAX, PartitionSpan, is_open_before, poll_stable_offsets, settle, wait_for_markers,
+    },
 };
 use crate::{
     faults::{self, Bug, Point},
@@ -68,11 +69,6 @@ const SUSPICIOUS_WRITE: Duration = Duration::from_secs(4);
 /// Number of round trips measured after connecting: a few milliseconds in total on a healthy network.
 const ROUND_TRIPS: u32 = 5;
 const EVENTS_PER_DRAIN_MAX: usize = 32;
-/// Maximum number of aborts to close what a predecessor left open. One is enough, unless its marker is skipped too.
-const CLEARS_MAX: usize = 3;
-/// Time allowed for an open transaction in a partition to end by itself. Those of other streams last a few
-/// milliseconds; one that a dead predecessor left open does not end.
-const OTHERS_MS_MAX: u64 = 100;
 /// How long a topic's partition count is cached.
 const PARTITION_COUNT_TTL: Duration = Duration::from_secs(30);
 /// librdkafka never forgets a topic, and acks list every topic that a producer has written to. With time-based topics,
@@ -334,7 +330,7 @@ impl ProducerClient {
         if reports.missing > 0 || !reports.failed.is_empty() {
             return Err(self.diagnosis().undelivered(batches, &reports));
         }
-        self.settle(deadline);
+        settle(&self.producer, deadline);
         faults::point(Point::OwnerAfterProduce);
         let spans: Vec<_> = reports.batches.into_iter().map(|(span, _)| span).collect();
         let mut touched: HashMap<KafkaPartition, Range<i64>> = HashMap::with_capacity(batches.len());
@@ -471,29 +467,9 @@ impl ProducerClient {
         open.into_iter().map(|(end, _)| end).collect()
     }
 
-    /// Our transaction is open, so the last stable offset is at its first record unless something earlier is open too.
     fn is_something_open_before(&self, delivered: &Delivered) -> Result<bool, Error> {
         let unsure = delivered.touched.iter().filter(|(partition, _)| !self.clean.contains_key(partition));
-        let unsure: Vec<PartitionSpan> = unsure.cloned().collect();
-        let until = Instant::now() + Duration::from_millis(OTHERS_MS_MAX);
-        for ((_, span), stable) in
-            unsure
-                .iter()
-                .zip(poll_stable_offsets(&self.options, &unsure, Duration::ZERO, until, |span, at| at >= span.start))
-        {
-            if stable? < span.start {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// Waits until librdkafka no longer counts the reported messages as in flight, which happens just after the last
-    /// report. A commit that starts in between would hit rdkafka's 100 ms poll.
-    fn settle(&self, deadline: Instant) {
-        while self.producer.in_flight_count() > 0 && Instant::now() < deadline {
-            thread::sleep(Duration::from_micros(20));
-        }
+        is_open_before(&self.options, &unsure.cloned().collect::<Vec<_>>())
     }
 
     /// Serves librdkafka's error events while no poller runs yet. Each `poll` of zero duration serves at most one event.

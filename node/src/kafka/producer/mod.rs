@@ -18,3 +18,4 @@ pub use batch::Batch;
 pub use handle::{Committed, FencedProducer, WarmProducer};
 pub use init_permits::{InitCause, InitPermit, InitPermits};
 pub(crate) use ledger::{Ledgers, StreamLedger};
+pub(super) use visibility::{CLEARS_MAX, PartitionSpan, is_open_before, poll_stable_offsets, settle, wait_for_markers};

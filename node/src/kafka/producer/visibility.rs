@@ -6,13 +6,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rdkafka::Offset;
+use rdkafka::{
+    Offset,
+    producer::{BaseProducer, Producer as _},
+};
 
 use super::{
     markers::{MARKER_TIMEOUT_MIN, MarkerState},
     transaction::QUERY_MS_MAX,
 };
 use crate::kafka::{
+    callbacks::KafkaCallbacks,
     error::Error,
     options::{MARKERS_MS_MAX, Options},
     partition::KafkaPartition,
@@ -25,13 +29,19 @@ const POLL_PAUSE_MIN: Duration = Duration::from_millis(1);
 const POLL_PAUSE_MAX: Duration = Duration::from_millis(20);
 const POLL_PAUSE_FIRST_MAX: Duration = Duration::from_millis(100);
 
+/// Maximum number of aborts to close what a predecessor left open. One is enough, unless its marker is skipped too.
+pub(crate) const CLEARS_MAX: usize = 3;
+/// Time allowed for an open transaction in a partition to end by itself. Those of other streams last a few
+/// milliseconds; one that a dead predecessor left open does not end.
+pub(super) const OTHERS_MS_MAX: u64 = 100;
+
 /// The offsets of a transaction's records in one partition.
-pub(super) type PartitionSpan = (KafkaPartition, Range<i64>);
+pub(crate) type PartitionSpan = (KafkaPartition, Range<i64>);
 
 /// Waits until the markers of a committed transaction are written. A broker that does not answer may have died between
 /// the decision and the marker, so the outcome is unknown until one answers. A missing topic is not waited for, so that
 /// other streams can continue; the next producer finds out whether it was deleted or only briefly unknown.
-pub(super) fn wait_for_markers(
+pub(crate) fn wait_for_markers(
     options: &Options,
     touched: &[PartitionSpan],
     answered: Instant,
@@ -66,7 +76,7 @@ pub(super) fn wait_for_markers(
 
 /// Polls the last stable offsets of these partitions, with one request per leader, until each `is_done` or is
 /// missing, or `until` has passed. Returns the last result for each.
-pub(super) fn poll_stable_offsets(
+pub(crate) fn poll_stable_offsets(
     options: &Options,
     spans: &[PartitionSpan],
     mut pause: Duration,
@@ -97,6 +107,27 @@ pub(super) fn poll_stable_offsets(
         }
     }
     seen
+}
+
+/// Returns whether records are open before those of the caller's open transaction. The last stable offset is at its first
+/// record otherwise.
+pub(crate) fn is_open_before(options: &Options, delivered: &[PartitionSpan]) -> Result<bool, Error> {
+    let until = Instant::now() + Duration::from_millis(OTHERS_MS_MAX);
+    let stable = poll_stable_offsets(options, delivered, Duration::ZERO, until, |span, at| at >= span.start);
+    for ((_, span), stable) in delivered.iter().zip(stable) {
+        if stable? < span.start {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Waits until librdkafka no longer counts the reported messages as in flight, which happens just after the last
+/// report. A commit that starts in between would hit rdkafka's 100 ms poll.
+pub(crate) fn settle(producer: &BaseProducer<KafkaCallbacks>, deadline: Instant) {
+    while producer.in_flight_count() > 0 && Instant::now() < deadline {
+        thread::sleep(Duration::from_micros(20));
+    }
 }
 
 fn is_missing(seen: &Result<i64, Error>) -> bool {

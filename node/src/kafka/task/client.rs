@@ -52,6 +52,11 @@ impl<T: AnyClient + FromClientConfigAndContext<KafkaCallbacks> + 'static> Client
 }
 
 impl<T: AnyClient> Client<T> {
+    /// Returns a reference for another thread. Whichever is dropped last destroys the client.
+    pub(super) fn share(&self) -> Arc<T> {
+        Arc::clone(self.0.as_ref().expect("it is taken only by drop"))
+    }
+
     /// Describes a failed call. A timeout says little, so the client's last connection error is added.
     pub(super) fn error(&self, what: &str, error: &KafkaError) -> TaskError {
         self.error_of(what, error.rdkafka_error_code().unwrap_or(Code::Unknown))

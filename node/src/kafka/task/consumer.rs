@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
@@ -23,7 +23,10 @@ use super::{
     client::{Client, Consumer, Offsets, REQUEST_TIMEOUT, offsets_of, partition_list},
     overrides::ConsumerSettings,
 };
-use crate::{kafka::options::Options, model::spec::TopicSelection};
+use crate::{
+    kafka::{blocking::lock, options::Options, staleness::StalenessDetector},
+    model::spec::TopicSelection,
+};
 
 /// The start of the metadata of a committed offset that a task has copied. The target's position follows.
 const COPY: &str = "twinfeed:stored=";
@@ -31,6 +34,8 @@ const COPY: &str = "twinfeed:stored=";
 const RESET: &str = "twinfeed:reset";
 /// How long a fetch waits for a first record.
 const FETCH_WAIT: Duration = Duration::from_millis(100);
+/// After this time without a record, a fetcher checks that it can still find a broker (docs/adr/0033).
+const STALENESS_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Limits on what librdkafka fetches ahead, which bound a task's memory.
 const PREFETCH_KBYTES: usize = 8 * 1024;
 const FETCH_BYTES: usize = 4 << 20;
@@ -188,6 +193,9 @@ pub(crate) struct Consumed {
 pub(crate) struct Fetcher {
     client: Consumer,
     topics: BTreeSet<Arc<str>>,
+    staleness: StalenessDetector,
+    /// When it last got a record, or was checked.
+    alive_at: Mutex<Instant>,
 }
 
 impl Fetcher {
@@ -195,7 +203,12 @@ impl Fetcher {
         let client: Consumer = Client::create(options, &config(options, settings))?;
         let list = partition_list(from.iter().map(|(partition, offset)| (partition, Offset::Offset(*offset))));
         client.assign(&list).map_err(|error| client.error("read from Kafka", &error))?;
-        Ok(Self { client, topics: from.keys().map(|partition| partition.topic.clone()).collect() })
+        Ok(Self {
+            client,
+            topics: from.keys().map(|partition| partition.topic.clone()).collect(),
+            staleness: StalenessDetector::new(options.connection()),
+            alive_at: Mutex::new(Instant::now()),
+        })
     }
 
     /// Waits briefly for a record, and returns it with those that are ready after it, up to the limits.
@@ -218,7 +231,25 @@ impl Fetcher {
                 Some(Err(error)) => return Err(self.client.error("read from Kafka", &error)),
             }
         }
+        let mut alive_at = lock(&self.alive_at);
+        if records.is_empty() {
+            if alive_at.elapsed() < STALENESS_CHECK_INTERVAL {
+                return Ok(records);
+            }
+            self.check_staleness()?;
+        }
+        *alive_at = Instant::now();
         Ok(records)
+    }
+
+    fn check_staleness(&self) -> Result<(), TaskError> {
+        let Some(topic) = self.topics.first() else { return Ok(()) };
+        drop(self.staleness.metadata(self.client.client(), Some(topic), Instant::now() + REQUEST_TIMEOUT));
+        if self.staleness.is_stale() {
+            Err(self.client.error_of("read from Kafka", Code::AllBrokersDown))
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the offsets after what has been fetched, which may be past transaction markers.
@@ -228,20 +259,30 @@ impl Fetcher {
 
     fn copy(&self, message: &BorrowedMessage<'_>) -> Consumed {
         let topic = self.topics.get(message.topic()).cloned().unwrap_or_else(|| message.topic().into());
-        let headers = message.headers().and_then(|headers| {
-            let copies = headers.iter().map(|it| (it.key.into(), it.value.map(Bytes::copy_from_slice)));
-            // rdkafka panics at a header name that is not UTF-8.
-            catch_unwind(AssertUnwindSafe(|| copies.collect())).ok()
-        });
-        let record = Encoded {
-            topic: topic.clone(),
-            partition: Some(message.partition()),
-            timestamp_ms: message.timestamp().to_millis(),
-            key: message.key().map(Bytes::copy_from_slice),
-            value: message.payload().map(Bytes::copy_from_slice),
-            headers: headers.unwrap_or_default(),
-        };
+        let record = encoded(topic.clone(), message);
         Consumed { origin: TopicPartition { topic, partition: message.partition() }, offset: message.offset(), record }
+    }
+}
+
+/// Copies a record. A header whose name is not UTF-8 cannot be read, so an empty one named U+FFFD stands for it.
+pub(super) fn encoded(topic: Arc<str>, message: &BorrowedMessage<'_>) -> Encoded {
+    let mut headers = Vec::new();
+    if let Some(all) = message.headers() {
+        for position in 0..all.count() {
+            // rdkafka panics at such a name.
+            headers.push(match catch_unwind(AssertUnwindSafe(|| all.get(position))) {
+                Ok(header) => (header.key.into(), header.value.map(Bytes::copy_from_slice)),
+                Err(_) => ("\u{fffd}".into(), None),
+            });
+        }
+    }
+    Encoded {
+        topic,
+        partition: Some(message.partition()),
+        timestamp_ms: message.timestamp().to_millis(),
+        key: message.key().map(Bytes::copy_from_slice),
+        value: message.payload().map(Bytes::copy_from_slice),
+        headers,
     }
 }
 

@@ -3,8 +3,11 @@
 
 mod client;
 mod consumer;
+mod log_reader;
+mod manifest;
 mod overrides;
 mod producer;
+mod repair;
 mod source_offsets;
 
 pub(crate) use self::{
@@ -12,5 +15,6 @@ pub(crate) use self::{
     consumer::{Consumed, Fetcher, GroupOffset, SinkGroup, keeps_every_record},
     overrides::{ConsumerSettings, consumer_settings},
     producer::{TaskProducer, TaskRecord},
+    repair::{Repair, Repaired, fence},
     source_offsets::{ProducerIdentity, SourceOffsets, StoredOffsets},
 };

@@ -2,24 +2,15 @@
 //! value is the offset. The same topic lists the connector's producers, so that those of an earlier configuration can be
 //! fenced (docs/adr/0037).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    thread,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use bytes::Bytes;
-use rdkafka::{Message as _, Offset, consumer::Consumer as _, error::KafkaError};
+use rdkafka::Message as _;
 use serde_json::{Value, json};
 use twinfeed_connectors::{JsonObject, SourceOffset, TaskError, TopicPartition};
 use twinfeed_transform::Encoded;
 
-use super::{
-    client::{Client, Consumer, partition_list, task_error},
-    consumer::is_transient,
-    producer::{TaskProducer, TaskRecord},
-};
+use super::{client::task_error, log_reader::LogReader, manifest::Manifest, producer::TaskRecord};
 use crate::{
     kafka::{metadata::TopicCreation, options::Options, topic::ensure},
     records::partition_of,
@@ -27,9 +18,10 @@ use crate::{
 
 /// The only member of the partition under which a producer is listed. Persisted.
 const PRODUCER: &str = "twinfeed.producer";
-/// Longer than the timeout of a transaction that a dead producer has left open in the topic.
-const READ_TIMEOUT: Duration = Duration::from_secs(70);
-const POLL_PAUSE: Duration = Duration::from_millis(20);
+/// The member of a producer's listing that says where the records of its last transaction are. Persisted.
+const MANIFEST: &str = "records";
+/// A larger manifest, of many thousand partitions, is left out, so that the topic does not refuse its record.
+const MANIFEST_BYTES_MAX: usize = 512 << 10;
 /// Only closed segments are compacted, and every start of a task reads the whole topic.
 const SEGMENT_BYTES: usize = 4 << 20;
 
@@ -42,6 +34,15 @@ pub(crate) struct ProducerIdentity {
 }
 
 impl ProducerIdentity {
+    /// Returns the source partition under which it is listed.
+    fn partition(&self) -> JsonObject {
+        JsonObject::from_iter([(PRODUCER.to_owned(), self.transactional_id.as_str().into())])
+    }
+
+    fn listing(&self) -> JsonObject {
+        JsonObject::from_iter([("generation".to_owned(), self.generation.as_str().into())])
+    }
+
     /// Returns the epoch of its generation if that is later than the other's. Different clusters have no order.
     pub(crate) fn supersedes(&self, other: &Self) -> Option<u64> {
         let ((cluster, epoch), theirs) = (self.generation.rsplit_once('/')?, other.generation.rsplit_once('/')?);
@@ -88,6 +89,11 @@ impl StoredOffsets {
         })
     }
 
+    /// Returns the manifest of a producer's last committed transaction.
+    pub(super) fn manifest(&self, producer: &ProducerIdentity) -> Option<Manifest> {
+        manifest_in(&self.entries.get(&canonical(&producer.partition()))?.stored.offset)
+    }
+
     fn apply(&mut self, connector: &str, key: &[u8], value: Option<&[u8]>) -> Result<(), serde_json::Error> {
         let parsed = serde_json::from_slice::<(String, JsonObject)>(key);
         let Some((_, partition)) = parsed.ok().filter(|(name, _)| name == connector) else { return Ok(()) };
@@ -101,6 +107,10 @@ impl StoredOffsets {
         };
         Ok(())
     }
+}
+
+fn manifest_in(listing: &JsonObject) -> Option<Manifest> {
+    serde_json::from_value(listing.get(MANIFEST)?.clone()).ok()
 }
 
 fn canonical(partition: &JsonObject) -> String {
@@ -137,44 +147,42 @@ impl SourceOffsets {
         &self.topic
     }
 
+    pub(super) fn partitions(&self) -> Vec<TopicPartition> {
+        (0..self.partitions as i32).map(|partition| TopicPartition { topic: self.topic.clone(), partition }).collect()
+    }
+
+    fn whole_topic(&self) -> BTreeMap<i32, Range<i64>> {
+        (0..self.partitions as i32).map(|partition| (partition, 0..i64::MAX)).collect()
+    }
+
     /// Reads everything that was committed before the call.
     pub(crate) fn read(&self) -> Result<StoredOffsets, TaskError> {
-        let number = |partition| TopicPartition { topic: self.topic.clone(), partition };
-        let partitions: Vec<_> = (0..self.partitions as i32).map(number).collect();
-        let client = |isolation| -> Result<Consumer, TaskError> {
-            let mut config = self.options.for_reader();
-            Client::create(&self.options, config.set("isolation.level", isolation).set("retry.backoff.ms", "50"))
-        };
-        let (reader, deadline) = (client("read_committed")?, Instant::now() + READ_TIMEOUT);
-        let late =
-            |why: &str| TaskError::Unavailable(format!("cannot read the offsets in topic {}: {why}", self.topic));
-        // A reader stops at the first open transaction, and committed offsets may lie behind it.
-        let written = client("read_uncommitted")?.bounds(&partitions, Offset::End)?;
-        while reader.bounds(&partitions, Offset::End)?.values().zip(written.values()).any(|(read, end)| read < end) {
-            if Instant::now() > deadline {
-                return Err(late("another producer keeps a transaction open"));
-            }
-            thread::sleep(POLL_PAUSE);
-        }
-        let failed = |error| reader.error(&format!("read the offsets in topic {}", self.topic), &error);
-        reader.assign(&partition_list(partitions.iter().map(|it| (it, Offset::Beginning)))).map_err(failed)?;
-        let (mut stored, mut ended) = (StoredOffsets::default(), BTreeSet::new());
-        while ended.len() < partitions.len() {
-            match reader.poll(POLL_PAUSE) {
-                Some(Ok(message)) => {
-                    let applied = stored.apply(&self.connector, message.key().unwrap_or_default(), message.payload());
-                    let (topic, offset) = (&self.topic, message.offset());
-                    applied.map_err(|_| {
-                        TaskError::Blocked(format!("offset {offset} of topic {topic} is not a JSON object"))
-                    })?;
-                }
-                Some(Err(KafkaError::PartitionEOF(partition))) => drop(ended.insert(partition)),
-                Some(Err(error)) if !is_transient(&error) => return Err(failed(error)),
-                _ if Instant::now() > deadline => return Err(late("Kafka did not respond in time")),
-                _ => {}
-            }
-        }
+        let reader = LogReader::committed(&self.options)?;
+        // Committed offsets may lie behind an open transaction.
+        reader.wait_for(&LogReader::uncommitted(&self.options)?.ends(&self.partitions())?)?;
+        let mut stored = StoredOffsets::default();
+        reader.read(&self.topic, &self.whole_topic(), |message| {
+            stored.apply(&self.connector, message.key().unwrap_or_default(), message.payload()).map_err(|_| {
+                TaskError::Blocked(format!("offset {} of topic {} is not a JSON object", message.offset(), self.topic))
+            })
+        })?;
         Ok(stored)
+    }
+
+    /// Returns a producer's manifests in order, also those of aborted transactions.
+    pub(super) fn manifests(
+        &self,
+        stored: &StoredOffsets,
+        producer: &ProducerIdentity,
+    ) -> Result<Vec<Manifest>, TaskError> {
+        let key = self.producer_record(stored, producer, false).record.key;
+        let mut manifests = Vec::new();
+        LogReader::uncommitted(&self.options)?.read(&self.topic, &self.whole_topic(), |message| {
+            let listing = message.payload().filter(|_| message.key() == key.as_deref());
+            manifests.extend(listing.and_then(|text| manifest_in(&serde_json::from_slice(text).ok()?)));
+            Ok(())
+        })?;
+        Ok(manifests)
     }
 
     /// Returns the record that stores or removes an offset.
@@ -201,13 +209,20 @@ impl SourceOffsets {
         producer: &ProducerIdentity,
         is_listed: bool,
     ) -> TaskRecord {
-        let object = |name: &str, value: &str| JsonObject::from_iter([(name.to_owned(), value.into())]);
-        let offset = is_listed.then(|| object("generation", &producer.generation));
-        self.record(stored, &object(PRODUCER, &producer.transactional_id), offset.as_ref())
+        self.record(stored, &producer.partition(), is_listed.then(|| producer.listing()).as_ref())
     }
 
-    /// Fences these producers, and returns once their transactions have ended.
-    pub(crate) fn fence(&self, producers: &[ProducerIdentity]) -> Result<(), TaskError> {
-        producers.iter().try_for_each(|it| TaskProducer::open(&self.options, Some(&it.transactional_id), []).map(drop))
+    /// Returns the record that lists a producer together with the manifest of its transaction.
+    pub(crate) fn manifest_record(
+        &self,
+        stored: &StoredOffsets,
+        producer: &ProducerIdentity,
+        manifest: &Manifest,
+    ) -> TaskRecord {
+        let mut listing = producer.listing();
+        listing.insert(MANIFEST.to_owned(), json!(manifest));
+        let record = self.record(stored, &producer.partition(), Some(&listing));
+        let is_too_large = record.record.value.as_ref().is_some_and(|value| value.len() > MANIFEST_BYTES_MAX);
+        if is_too_large { self.producer_record(stored, producer, true) } else { record }
     }
 }
