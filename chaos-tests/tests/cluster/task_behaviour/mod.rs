@@ -2,6 +2,8 @@
 
 mod backup;
 mod bad_records;
+mod brokers;
+mod debezium;
 mod environment;
 mod examples;
 mod faults;

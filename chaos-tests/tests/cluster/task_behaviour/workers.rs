@@ -28,7 +28,7 @@ plugin.discovery=service_load
 #[derive(Clone, Copy)]
 pub(super) enum Program {
     Twinfeed,
-    /// With its file connectors and Debezium's JDBC sink.
+    /// With its file connectors and Debezium's JDBC sink and its sources for PostgreSQL and MySQL.
     Connect,
 }
 
@@ -61,8 +61,10 @@ fn twinfeed() -> Command {
 
 fn connect() -> Command {
     let pom = format!("{SOURCES}/originals/pom.xml");
-    let plugins =
-        maven::fetched("originals-4.3.0", &["-f", &pom, "dependency:copy-dependencies", "-DincludeScope=runtime"]);
+    let plugins = maven::fetched(
+        "originals-4.3.0-debezium-3.4",
+        &["-f", &pom, "dependency:copy-dependencies", "-DincludeScope=runtime"],
+    );
     let class_path = format!("{}:{}/*", jars().unwrap().display(), plugins.unwrap().display());
     java(&class_path, "ConnectStandalone")
 }
