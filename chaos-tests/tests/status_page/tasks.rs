@@ -49,6 +49,8 @@ impl PageFixture {
         self.browser.fill("Search by name, topic or node", "sink-99")?;
         self.browser.wait("document.querySelectorAll('.tasks tbody tr').length === 1")?;
         self.check_accessibility("one task of a hundred", &[DESK, PHONE])?;
+        self.browser.open("about:blank")?;
+        self.visit("n1")?;
         self.browser.fill("Search by name, topic or node", "fund")?;
         self.browser.press("funding")?;
         self.operates_a_sink()

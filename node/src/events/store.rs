@@ -150,15 +150,22 @@ impl EventBuffer {
     }
 
     /// Evicts the oldest event of the connector that has the most, so that a stream that fails repeatedly cannot evict
-    /// the only event of another.
+    /// the only event of another. If that is among the newest quarter, evicts the oldest of all instead: once every event
+    /// belongs to another connector, each new one would otherwise be the first to go.
     fn evict(&mut self) -> Option<Arc<NumberedEvent>> {
-        let (count, most) = self.by_count.pop_last()?;
-        let gone = self.entries.remove(&self.by_connector.get_mut(&most)?.pop_front()?)?;
+        let (_, most) = self.by_count.last()?;
+        let arrival = self.by_connector.get(most)?.front()?;
+        let is_recent = self.entries.range(arrival..).nth(self.entries.len() / 4).is_none();
+        let gone = if is_recent { self.entries.pop_first()?.1 } else { self.entries.remove(arrival)? };
         self.bytes -= gone.event.bytes();
-        if count > 1 {
-            self.by_count.insert((count - 1, most));
+        let connector = &gone.event.connector;
+        let arrivals = self.by_connector.get_mut(connector)?;
+        self.by_count.remove(&(arrivals.len(), connector.clone()));
+        arrivals.pop_front();
+        if arrivals.is_empty() {
+            self.by_connector.remove(connector);
         } else {
-            self.by_connector.remove(&most);
+            self.by_count.insert((arrivals.len(), connector.clone()));
         }
         Some(gone)
     }
@@ -193,6 +200,15 @@ mod tests {
         let quiet = kept.losses().filter(|event| event.event.connector.starts_with("quiet")).count();
         assert_eq!((quiet, kept.losses().count()), (10, LOSSES_MAX));
         assert_eq!(kept.forgotten().losses, 10_010 - LOSSES_MAX as u64);
+    }
+
+    #[test]
+    fn new_events_are_kept_when_each_retained_one_belongs_to_another_connector() {
+        let mut kept = EventStore::default();
+        (1..=2_000).for_each(|number| kept.add(numbered(number, "audit.change", &format!("many{number}"))));
+        (2_001..=2_010).for_each(|number| kept.add(numbered(number, "task.failed", "sink")));
+        assert_eq!(kept.all().filter(|event| event.event.connector == "sink").count(), 10);
+        assert_eq!(kept.all().count(), ROUTINE_MAX);
     }
 
     #[test]
