@@ -30,14 +30,14 @@ fn differences(sent: &BTreeMap<Vec<u8>, i64>, written: &BTreeMap<Vec<u8>, i64>) 
 async fn the_standby_takes_over_and_the_topic_holds_every_message_once() {
     let mut pair = WriterPair::start().await;
     for epoch in 2..5 {
-        wait_until("redundant", || pair.owner().report().redundant).await;
+        wait_until("redundant", || pair.is_redundant()).await;
         // The owner vanishes: its task is dropped with whatever it had in flight.
         pair.drop_owner();
         pair.promote(epoch).await;
         wait_until("delivering", || pair.owner().report().delivering).await;
         pair.new_standby(epoch);
     }
-    wait_until("redundant", || pair.owner().report().redundant).await;
+    wait_until("redundant", || pair.is_redundant()).await;
     let (sent, written) = pair.finish(Duration::from_secs(20)).await;
     assert!(sent.values().sum::<i64>() > 1_000, "too little traffic to prove anything");
     assert_eq!(differences(&sent, &written), (0, 0));
@@ -48,11 +48,11 @@ async fn a_planned_move_swaps_the_roles_and_the_topic_holds_every_message_once()
     let mut pair = WriterPair::start().await;
     let mut tap = pair.taps.open("prices");
     for epoch in 2..6 {
-        wait_until("redundant", || pair.owner().report().redundant).await;
+        wait_until("redundant", || pair.is_redundant()).await;
         pair.swap(epoch).await;
         wait_until("delivering", || pair.owner().report().delivering).await;
     }
-    wait_until("redundant", || pair.owner().report().redundant).await;
+    wait_until("redundant", || pair.is_redundant()).await;
     assert!(!tap.next().await.0.frames.is_empty(), "a tap receives the subscriptions' frames");
     let (sent, written) = pair.finish(Duration::from_secs(20)).await;
     assert!(sent.values().sum::<i64>() > 1_000, "too little traffic to prove anything");
@@ -62,7 +62,7 @@ async fn a_planned_move_swaps_the_roles_and_the_topic_holds_every_message_once()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_owner_that_lost_its_assignment_writes_nothing_more() {
     let mut pair = WriterPair::start().await;
-    wait_until("redundant", || pair.owner().report().redundant).await;
+    wait_until("redundant", || pair.is_redundant()).await;
     // Epoch 2 belongs to the standby, but the old owner has not been notified.
     let (zombie, zombie_report) = (pair.owner().handle.clone(), pair.owner().report.clone());
     let written_before = {
@@ -99,7 +99,7 @@ async fn an_owner_without_a_standby_loses_nothing_when_its_connections_drop_in_t
     // A standby replaces the local secondary, and then the owner fails.
     wait_until("covered", || pair.owner().report().local_secondary_covers()).await;
     pair.new_standby(1);
-    wait_until("redundant", || pair.owner().report().redundant).await;
+    wait_until("redundant", || pair.is_redundant()).await;
     assert_eq!(pair.owner().report().stand_in, None);
     pair.drop_owner();
     pair.promote(2).await;

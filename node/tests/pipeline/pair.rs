@@ -136,6 +136,11 @@ impl WriterPair {
         self.standby.as_ref().expect("a standby")
     }
 
+    /// As in the cluster's status, both must say so. The owner knows it first, and the standby only from the next message.
+    pub(crate) fn is_redundant(&self) -> bool {
+        self.owner().report().redundant && self.standby().report().redundant
+    }
+
     pub(crate) fn start_writer(&mut self, role: Role) -> RunningWriter {
         self.paths += 1;
         let [path, other] = if self.paths % 2 == 1 { ["a", "b"] } else { ["b", "a"] };
