@@ -6,7 +6,7 @@ use tokio::{
 };
 
 use super::fixture::{MARIADB, POSTGRES, Target, ask, assert_blocked, context, read};
-use crate::connection::Access;
+use crate::connection::{Access, Connection};
 
 #[tokio::test]
 async fn a_password_may_contain_any_character_in_a_key_or_in_the_url() {
@@ -48,11 +48,18 @@ async fn a_refused_login_blocks_the_task_and_does_not_show_the_password() {
 }
 
 #[tokio::test]
-async fn a_postgres_session_has_the_settings_of_the_url_and_fixed_formats() {
+async fn a_postgres_transaction_has_the_settings_of_the_url_and_fixed_formats() {
     let target = Target::postgres(&POSTGRES);
     target.database.sql(&format!("ALTER DATABASE {} SET DateStyle = 'German'", target.database.name()));
     let parameters = "currentSchema=a,b&ApplicationName=my+app&options=-c%20work_mem=7MB+-c+client_encoding=LATIN1";
     let mut connection = target.connect(parameters).await.unwrap();
+    assert_eq!(
+        ask(&mut connection, "SELECT DATE '2024-03-10'").await.unwrap(),
+        "10.03.2024",
+        "the session is unchanged"
+    );
+    let Connection::Postgres(postgres) = &connection else { panic!("the URL is PostgreSQL's") };
+    postgres.client.batch_execute(&format!("BEGIN; {}", postgres.local_settings)).await.unwrap();
     for (sql, expected) in [
         ("SHOW search_path", "a,b"),
         ("SHOW application_name", "my app"),
