@@ -333,10 +333,15 @@ fn main() -> ExitCode {
     let missing = || browser::installed().is_none().then(|| MissingRequirement::Tool("Chromium".to_owned()));
     let name = "a_user_operates_a_cluster_with_only_the_page";
     let trial = Tier::Full.trial(name, missing, a_user_operates_a_cluster_with_only_the_page);
+    // Like the measurement, it needs a release build, and so runs only on request.
     let name = "a_user_finds_and_operates_connectors_among_a_thousand_streams_and_a_hundred_tasks";
     let crowded = Tier::Full.trial(name, missing, || PageFixture::begin()?.operates_among_many());
     let measurement = Trial::test("a_thousand_streams_are_shown_within_a_second", || {
         a_thousand_streams_are_shown_within_a_second().map_err(|error| format!("{error:#}").into())
     });
-    libtest_mimic::run(&Arguments::from_args(), vec![trial, crowded, measurement.with_ignored_flag(true)]).exit_code()
+    libtest_mimic::run(
+        &Arguments::from_args(),
+        vec![trial, crowded.with_ignored_flag(true), measurement.with_ignored_flag(true)],
+    )
+    .exit_code()
 }
