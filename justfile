@@ -16,7 +16,7 @@ fix:
 docs:
     TWINFEED_WRITE_DOCS=1 cargo test -q -p twinfeed-ctl --bin wsctl the_document_has_not_drifted
     TWINFEED_WRITE_DOCS=1 cargo test -q -p twinfeed-node --bin twinfeed the_document_has_not_drifted
-    TWINFEED_WRITE_DOCS=1 cargo test -q -p twinfeed-node --lib the_document_has_not_drifted
+    TWINFEED_WRITE_DOCS=1 cargo test -q -p twinfeed-settings -p twinfeed-telemetry --lib the_document_has_not_drifted
     TWINFEED_WRITE_DOCS=1 cargo test -q -p twinfeed-chaos --lib the_tables_have_not_drifted
 
 fmt-check:

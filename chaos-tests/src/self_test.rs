@@ -1,5 +1,5 @@
 //! The suite's self-test: every seeded bug must make some scenario fail. A scenario that also passes on a broken node proves
-//! nothing. The nodes run `twinfeed-faulty` with the bug enabled; `node/src/faults.rs` explains the bugs.
+//! nothing. The nodes run `twinfeed-faulty` with the bug enabled; `node/runtime/src/faults.rs` explains the bugs.
 
 use std::{fmt, time::Instant};
 

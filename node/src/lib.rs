@@ -1,5 +1,5 @@
 //! The modules of the Twinfeed daemon, in layers. Imports must point to a strictly lower level; `tests/layering.rs`
-//! enforces it. `model`, `clock`, `queue`, `net` and `feed` are in crates of their own, and are imported under these names.
+//! enforces it. Most modules are in the crates below this one, and are imported here under the names that they were released with.
 //!
 //! | level | modules |
 //! |---|---|
@@ -11,37 +11,26 @@
 //! | 5 | `worker` runs this node's roles · `task` file and database tasks · `config` configuration file and environment · `api` gRPC, REST, page and probes |
 //! | 6 | `node` composition root · `tools` demo, feed, verify · `healthcheck` queries a health probe |
 
-pub mod access;
 mod admin;
 pub mod api;
-pub mod aws;
-pub mod config;
-pub mod control;
-pub mod coordinator;
-mod coverage;
 mod deprecated;
-pub mod events;
-pub mod faults;
-mod health;
 pub mod healthcheck;
-pub mod kafka;
 pub mod node;
 pub mod pipeline;
 mod probe;
-pub mod raft;
-pub mod records;
-mod registry;
-pub mod relay;
-pub mod relay_session;
 pub mod spill;
-pub mod supervise;
 pub mod taps;
-mod task;
-pub mod telemetry;
-pub mod tools;
 pub mod worker;
 
+use twinfeed_cluster::health;
+pub use twinfeed_cluster::{access, control, coordinator, events, raft, relay, relay_session};
+use twinfeed_kafka::coverage;
+pub use twinfeed_kafka::{aws, kafka, records};
 pub use twinfeed_model as model;
 use twinfeed_net as net;
-pub use twinfeed_runtime::{clock, queue};
+pub use twinfeed_runtime::{clock, faults, queue, supervise};
+pub use twinfeed_settings as config;
+use twinfeed_tasks::{registry, task};
+pub use twinfeed_telemetry as telemetry;
+pub use twinfeed_tools as tools;
 pub use twinfeed_websocket as feed;

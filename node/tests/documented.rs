@@ -79,7 +79,7 @@ fn every_metric_and_every_alert_is_explained() {
 #[test]
 fn every_event_is_explained() {
     let mut kinds = BTreeSet::new();
-    for module in ["/src", "/writer/src"] {
+    for module in ["/src", "/cluster/src", "/kafka/src", "/tasks/src", "/writer/src"] {
         collect(Path::new(&format!("{}{module}", env!("CARGO_MANIFEST_DIR"))), &mut kinds);
     }
     // The kinds of the merge's events are in one table.

@@ -15,7 +15,7 @@ const NUMBERS: &str = "model/src/spec_test.rs::numbers_of_messages_are_asked_for
 const BACKFILL: &str =
     "websocket/tests/feed/backfill.rs::missing_numbers_are_fetched_from_the_archive_and_become_feed_messages";
 const CHOSEN: &str =
-    "src/records/conversion.rs::a_message_selects_its_topic_and_timestamp_and_notices_go_to_the_gap_topic";
+    "kafka/src/records/conversion.rs::a_message_selects_its_topic_and_timestamp_and_notices_go_to_the_gap_topic";
 const WRITER: &str = "src/worker/start.rs::every_key_of_a_stream_reaches_its_writer";
 const TOPIC: &str = "src/worker/start.rs::what_is_not_said_about_a_topic_is_the_brokers_default";
 const RECORDS: &str = "model/src/spec_test.rs::transforms_and_converters_are_checked_with_everything_else";
@@ -26,8 +26,8 @@ const FOR_CONNECTORS: &str =
 const LISTENER: &str = "src/node/listeners.rs::a_listener_that_cannot_be_bound_names_its_key";
 const TLS: &str = "src/node/listeners.rs::each_listener_uses_tls_as_configured";
 const GATE: &str = "src/node/authenticator.rs::the_configured_credentials_authenticate";
-const OPENING: &str = "src/config_test.rs::an_unprotected_internal_listener_needs_an_explicit_opt_in";
-const AWS: &str = "src/config/aws_login_test.rs::the_keys_select_the_region_and_oauthbearer_over_tls";
+const OPENING: &str = "settings/src/config_test.rs::an_unprotected_internal_listener_needs_an_explicit_opt_in";
+const AWS: &str = "settings/src/aws_login_test.rs::the_keys_select_the_region_and_oauthbearer_over_tls";
 const WAITS: &str = "websocket/tests/feed/session.rs::stops_promptly_in_the_middle_of_a_dial_and_of_a_wait";
 const PACE: &str = "websocket/tests/feed/conversation.rs::subscription_messages_respect_the_rate_limit";
 const GREETING: &str = "websocket/tests/feed/conversation.rs::subscribing_waits_for_the_server_greeting";
@@ -162,7 +162,7 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
     ("errors.deadletterqueue.topic.name", RECORDS, "errors.deadletterqueue.topic.name"),
     (
         "errors.deadletterqueue.context.headers.enable",
-        "src/records/conversion.rs::a_dead_letter_is_the_message_as_it_came_with_what_was_wrong",
+        "kafka/src/records/conversion.rs::a_dead_letter_is_the_message_as_it_came_with_what_was_wrong",
         "__connect.errors.stage",
     ),
     ("errors.log.include.messages", RECORDS, "errors.log.include.messages"),
@@ -298,12 +298,12 @@ const OF_A_NODE: &[KeyTest] = &[
     ("cluster.epoch_floor", RAFT, "raft.epoch_floor"),
     (
         "cluster.dead_after",
-        "src/coordinator/failure_detector.rs::silence_counts_even_while_the_process_answers_probes",
+        "cluster/src/coordinator/failure_detector.rs::silence_counts_even_while_the_process_answers_probes",
         "SILENT_MAX_MS",
     ),
     (
         "cluster.rebalance",
-        "src/coordinator/balance.rs::nothing_is_moved_when_rebalancing_is_off",
+        "cluster/src/coordinator/balance.rs::nothing_is_moved_when_rebalancing_is_off",
         "Balance::new(false)",
     ),
     ("listen.internal", LISTENER, "internal"),
@@ -314,17 +314,25 @@ const OF_A_NODE: &[KeyTest] = &[
     ("listen.advertise_admin", RAFT, "raft.admin_address"),
     ("listen.allow_unprotected", OPENING, "listen.allow_unprotected = true"),
     ("tls.directory", TLS, "tls.directory"),
-    ("tls.certificate", "src/config_test.rs::tls_without_its_files_names_them", "tls.certificate"),
-    ("tls.key", "src/config_test.rs::tls_without_its_files_names_them", "tls.key"),
-    ("tls.authority", "src/config_test.rs::tls_without_its_files_names_them", "authority = "),
+    ("tls.certificate", "settings/src/config_test.rs::tls_without_its_files_names_them", "tls.certificate"),
+    ("tls.key", "settings/src/config_test.rs::tls_without_its_files_names_them", "tls.key"),
+    ("tls.authority", "settings/src/config_test.rs::tls_without_its_files_names_them", "authority = "),
     ("tls.internal", TLS, "tls.internal"),
     ("tls.admin", TLS, "tls.admin"),
     ("tls.http", TLS, "tls.http"),
     ("access.root_token", GATE, "access.root_token"),
     ("access.certificates", GATE, "access.certificates"),
     ("access.issuer", GATE, "access.issuer ="),
-    ("access.issuer_keys", "src/config_test.rs::signed_tokens_need_all_issuer_keys_to_be_set", "access.issuer_keys"),
-    ("access.issuer_authority", "src/config_test.rs::signed_tokens_need_all_issuer_keys_to_be_set", "issuer_authority"),
+    (
+        "access.issuer_keys",
+        "settings/src/config_test.rs::signed_tokens_need_all_issuer_keys_to_be_set",
+        "access.issuer_keys",
+    ),
+    (
+        "access.issuer_authority",
+        "settings/src/config_test.rs::signed_tokens_need_all_issuer_keys_to_be_set",
+        "issuer_authority",
+    ),
     ("access.audience", GATE, "access.audience"),
     ("access.claims", GATE, "access.claims"),
     ("access.metrics", "tests/api/access.rs::metrics_require_the_read_role_and_probes_are_public", "/metrics"),
@@ -340,20 +348,20 @@ const OF_A_NODE: &[KeyTest] = &[
     ("secrets.file_root", WRITERS, "settings.dial.secrets.file_root"),
     (
         "secrets.scopes",
-        "src/config/own_secrets_test.rs::a_scoped_secret_is_readable_only_by_the_connectors_of_its_rules",
+        "settings/src/own_secrets_test.rs::a_scoped_secret_is_readable_only_by_the_connectors_of_its_rules",
         "secrets.scopes",
     ),
     ("secrets.store_key", RAFT, "raft.seal"),
-    ("log.filter", "src/telemetry/logging.rs::filter_and_format_decide_what_is_written", "logged(\"warn\""),
-    ("log.format", "src/telemetry/logging.rs::filter_and_format_decide_what_is_written", "Format::Text"),
+    ("log.filter", "telemetry/src/logging.rs::filter_and_format_decide_what_is_written", "logged(\"warn\""),
+    ("log.format", "telemetry/src/logging.rs::filter_and_format_decide_what_is_written", "Format::Text"),
     (
         "log.summary",
-        "src/telemetry/summary.rs::the_summary_is_logged_at_the_configured_interval",
+        "telemetry/src/summary.rs::the_summary_is_logged_at_the_configured_interval",
         "log_periodically(metrics, EVERY)",
     ),
     (
         "metrics.compat",
-        "src/telemetry/compat.rs::only_the_configured_compatibility_names_are_exposed",
+        "telemetry/src/compat.rs::only_the_configured_compatibility_names_are_exposed",
         "names(&[\"strimzi\"])",
     ),
     ("connector_defaults", FOR_CONNECTORS, "TWINFEED_CONNECTOR_DEFAULTS"),

@@ -49,38 +49,48 @@ const LEVELS: [(&str, u8); 36] = [
     ("faulty", 7),
 ];
 
+/// The crates that have several of these modules. `telemetry`, `config` and `tools` are one crate each, whose imports its manifest limits.
+const MODULE_ROOTS: [&str; 4] = ["node/src/", "node/cluster/src/", "node/kafka/src/", "node/tasks/src/"];
+
 /// Words that a file may contain only if its path starts with one of the prefixes; `//` comments do not count.
 const ONLY_IN: [(&[&str], &[&str], &str); 7] = [
     (
         &["twinfeed_proto::admin"],
-        &["node/src/api/grpc/", "node/src/tools/"],
+        &["node/src/api/grpc/", "node/tools/src/"],
         "only the gRPC adapter and the clients use the messages of the admin API",
     ),
     (
         &["tokio::spawn(", "task::spawn(", "JoinSet", "TaskTracker"],
-        &["node/src/supervise.rs", "node/jdbc/src/connection/background.rs"],
+        &["node/runtime/src/supervise.rs", "node/jdbc/src/connection/background.rs"],
         "tasks are spawned only in supervise.rs",
     ),
     (
         &["twinfeed_net", "twinfeed_websocket"],
-        &["node/src/lib.rs", "node/websocket/"],
+        &[
+            "node/src/lib.rs",
+            "node/kafka/src/lib.rs",
+            "node/tasks/src/lib.rs",
+            "node/settings/src/lib.rs",
+            "node/tools/src/lib.rs",
+            "node/websocket/",
+        ],
         "a module imports these crates as `crate::net` and `crate::feed`, so that their levels are checked",
     ),
-    (&["prometheus_client"], &["node/src/telemetry/"], "only telemetry names metrics"),
+    (&["prometheus_client"], &["node/telemetry/src/"], "only telemetry names metrics"),
     (
         &["env::var", "env::vars"],
-        &["node/src/config", "node/net/src/secrets.rs", "node/src/faults/armed.rs"],
+        &["node/settings/src/", "node/net/src/secrets.rs", "node/runtime/src/faults/armed.rs"],
         "config reads the environment; net/secrets resolves ${env:} references; faults are armed by it",
     ),
-    (&["rdkafka::"], &["node/src/kafka/", "node/src/tools/"], "librdkafka stays in the kafka module"),
-    (&["openraft::"], &["node/src/raft/"], "openraft stays in the raft module"),
+    (&["rdkafka::"], &["node/kafka/src/kafka/", "node/tools/src/"], "librdkafka stays in the kafka module"),
+    (&["openraft::"], &["node/cluster/src/raft/"], "openraft stays in the raft module"),
 ];
 
 const GRPC_WORDS: &[&str] = &["tonic", "prost", "twinfeed_proto", "grpc::"];
 
 /// Words that no file in a directory may contain.
 const NEVER_IN: [(&str, &[&str], &str); 7] = [
-    ("node/src/health/", &["tokio", "Instant", "SystemTime", "wall_ms", "twinfeed_proto"], "health is pure"),
+    ("node/cluster/src/health/", &["tokio", "Instant", "SystemTime", "wall_ms", "twinfeed_proto"], "health is pure"),
     (
         "node/src/admin/",
         &["tonic", "prost", "twinfeed_proto", "axum", "http::", "hyper"],
@@ -89,7 +99,7 @@ const NEVER_IN: [(&str, &[&str], &str); 7] = [
     ("node/src/api/connect/", GRPC_WORDS, "REST calls the admin service, not its gRPC adapter"),
     ("node/src/api/page/", GRPC_WORDS, "the page calls the admin service, not its gRPC adapter"),
     (
-        "node/src/control/",
+        "node/cluster/src/control/",
         &["tokio", "openraft", "rand::", "Instant", "SystemTime"],
         "control is pure: time is an argument",
     ),
@@ -128,16 +138,21 @@ impl Source {
         self.path.contains("/src/") && !self.path.ends_with("_test.rs")
     }
 
+    /// Returns the path below the root of its crate, if that is one of `MODULE_ROOTS`.
+    fn inside(&self) -> Option<&str> {
+        MODULE_ROOTS.iter().find_map(|root| self.path.strip_prefix(root))
+    }
+
     /// Returns the node's top-level module that contains this file.
     fn module(&self) -> Option<&str> {
-        let inside = self.path.strip_prefix("node/src/")?;
+        let inside = self.inside()?;
         let room = inside.split('/').next()?.trim_end_matches(".rs");
         (room != "lib").then_some(room)
     }
 
     /// Returns the number of `super::` from the file's module to the crate root.
     fn depth(&self) -> usize {
-        let inside = self.path.strip_prefix("node/src/").unwrap_or(&self.path);
+        let inside = self.inside().unwrap_or(&self.path);
         let parts = inside.split('/').count();
         if inside.ends_with("/mod.rs") { parts - 1 } else { parts }
     }
@@ -213,9 +228,9 @@ fn first_names(rest: &str, names: &mut BTreeSet<String>) {
     }
 }
 
-/// Returns the module path of a file under node/src.
+/// Returns the module path of a file under one of `MODULE_ROOTS`.
 fn module_path(source: &Source) -> Vec<&str> {
-    let inside = source.path.trim_start_matches("node/src/").trim_end_matches(".rs");
+    let inside = source.inside().unwrap().trim_end_matches(".rs");
     inside.split('/').filter(|name| *name != "mod").collect()
 }
 
@@ -319,6 +334,7 @@ fn violations(sources: &[Source]) -> Vec<String> {
             check_sizes(source, &mut found);
             check_imports(source, &mut found);
             check_words(source, &mut found);
+            check_log_targets(source, &mut found);
         }
     }
     found
@@ -364,6 +380,23 @@ fn check_words(source: &Source, found: &mut Vec<String>) {
         if let Some(word) = present(words).filter(|_| path.starts_with(directory)) {
             found.push(format!("{path}: `{word}`: {why}"));
         }
+    }
+}
+
+/// Users filter logs by the modules of `twinfeed_node`, but the default target of a line is the crate that contains it.
+fn check_log_targets(source: &Source, found: &mut Vec<String>) {
+    let crates = ["cluster", "kafka", "net", "runtime", "settings", "tasks", "telemetry", "tools", "websocket"];
+    if !crates.iter().any(|name| source.path.starts_with(&format!("node/{name}/"))) {
+        return;
+    }
+    let code = source.code();
+    let mut calls =
+        ["trace!(", "debug!(", "info!(", "warn!(", "error!("].iter().flat_map(|name| code.split(name).skip(1));
+    if calls.any(|arguments| !arguments.trim_start().starts_with("target:")) {
+        found.push(format!(
+            "{}: a log line needs `target: LOG_TARGET`, its module's path in `twinfeed_node`",
+            source.path
+        ));
     }
 }
 
@@ -421,7 +454,11 @@ fn unsafe_code_is_limited_to_three_calls() {
     found.sort_unstable();
     assert_eq!(
         found,
-        ["node/src/kafka/producer/transaction.rs", "node/src/kafka/tokens.rs", "node/websocket/src/moderation.rs"]
+        [
+            "node/kafka/src/kafka/producer/transaction.rs",
+            "node/kafka/src/kafka/tokens.rs",
+            "node/websocket/src/moderation.rs"
+        ]
     );
 }
 
@@ -430,20 +467,21 @@ fn unsafe_code_is_limited_to_three_calls() {
 fn each_rule_catches_its_seeded_violation() {
     let long = format!("//! x\nfn long() {{\n{}}}\n", "    work();\n".repeat(FUNCTION_LINES_MAX));
     let seeded = [
-        ("node/src/records/a.rs", "//! x\nuse crate::kafka::Error;\n", "must not import `kafka`"),
+        ("node/kafka/src/records/a.rs", "//! x\nuse crate::kafka::Error;\n", "must not import `kafka`"),
         ("node/src/pipeline/a.rs", "//! x\nuse crate::{\n    model::ids,\n    api::{self, A},\n};\n", "import `api`"),
-        ("node/src/control/mod.rs", "//! x\nfn f() { super::worker::go() }\n", "import `worker`"),
-        ("node/src/records/a.rs", "//! x\nuse super::super::api;\n", "must not import `api`"),
-        ("node/src/control/a.rs", "//! x\nuse twinfeed_websocket::Session;\n", "their levels are checked"),
+        ("node/cluster/src/control/mod.rs", "//! x\nfn f() { super::worker::go() }\n", "import `worker`"),
+        ("node/kafka/src/records/a.rs", "//! x\nuse super::super::api;\n", "must not import `api`"),
+        ("node/cluster/src/control/a.rs", "//! x\nuse twinfeed_websocket::Session;\n", "their levels are checked"),
         ("node/src/attic/a.rs", "//! x\n", "has no level"),
-        ("node/src/control/a.rs", "//! x\nuse std::time::Instant;\n", "time is an argument"),
+        ("node/cluster/src/control/a.rs", "//! x\nuse std::time::Instant;\n", "time is an argument"),
         ("node/src/worker/a.rs", "//! x\nfn f() { tokio::spawn(g()); }\n", "only in supervise"),
-        ("node/src/health/a.rs", "//! x\nuse tokio::sync::watch;\n", "health is pure"),
+        ("node/cluster/src/health/a.rs", "//! x\nuse tokio::sync::watch;\n", "health is pure"),
         ("node/src/admin/a.rs", "//! x\nuse tonic::Status;\n", "knows no protocol"),
         ("node/src/api/connect/a.rs", "//! x\nuse crate::api::grpc::convert;\n", "not its gRPC adapter"),
         ("node/src/api/page/a.rs", "//! x\nuse tonic::Code;\n", "not its gRPC adapter"),
         ("node/src/api/guard.rs", "//! x\nuse twinfeed_proto::admin::Role;\n", "only the gRPC adapter"),
         ("node/src/worker/a.rs", "fn f() {}\n", "starts without"),
+        ("node/cluster/src/raft/a.rs", "//! x\nfn f() { warn!(\"late\"); }\n", "needs `target: LOG_TARGET`"),
         ("ctl/src/utils.rs", "//! x\n", "named after"),
         ("ctl/src/a.rs", &format!("//! x\n{}", "const A: u8 = 1;\n".repeat(FILE_LINES_MAX)), "lines before its tests"),
         ("ctl/src/a.rs", &long, "`long` has 102 lines"),

@@ -1,5 +1,5 @@
 //! External control of the failpoints of `twinfeed-faulty` nodes: arm a point, wait for proof that it fired, and resume
-//! the node. Scenarios use this module; the node's side is in node/src/faults.rs.
+//! the node. Scenarios use this module; the node's side is in node/runtime/src/faults.rs.
 
 use std::{
     env, fs,

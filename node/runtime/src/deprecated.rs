@@ -6,3 +6,14 @@ impl<T> crate::queue::Sender<T> {
         self.wait_for_space(weight).await
     }
 }
+
+pub(crate) mod supervise {
+    #[deprecated(note = "renamed to `Runtimes`")]
+    pub type Lanes = crate::supervise::Runtimes;
+    #[deprecated(note = "renamed to `JobError`")]
+    pub type TaskError = crate::supervise::JobError;
+    #[deprecated(note = "renamed to `JobHandle`")]
+    pub type TaskHandle = crate::supervise::JobHandle;
+    #[deprecated(note = "renamed to `JobKind`")]
+    pub use crate::supervise::JobKind as TaskKind;
+}

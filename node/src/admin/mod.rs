@@ -22,7 +22,6 @@ mod offsets;
 mod probes;
 mod reads;
 mod records;
-mod restart;
 mod tasks;
 mod tokens;
 mod validation;

@@ -125,7 +125,9 @@ fn interfaces(root: &Path) -> BTreeSet<String> {
         read("node/tests/metrics.golden").lines().map(|line| format!("metric {line}")).collect(),
         events(
             &read("docs/operations.md"),
-            &["node/src", "node/writer/src"].map(|path| sources(&root.join(path))).concat(),
+            &["node/src", "node/cluster/src", "node/kafka/src", "node/tasks/src", "node/writer/src"]
+                .map(|path| sources(&root.join(path)))
+                .concat(),
         ),
     ];
     lists.into_iter().flatten().collect()

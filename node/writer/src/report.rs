@@ -9,7 +9,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use twinfeed_dedup::{DiscardReason, FrameCounts, MergeStatus};
+use twinfeed_dedup::{DiscardReason, FrameCounts, MergeStatus, SubscriptionId};
 
 use crate::{Epoch, NodeId, comparison::Comparison, frame::EndKind, reporting::meter::Histogram};
 
@@ -159,6 +159,7 @@ impl From<&FrameCounts> for Discarded {
 pub struct LocalCounters {
     counters: Option<Box<StreamCounters>>,
     complete_through_ms: u64,
+    standby_subscription: Option<SubscriptionId>,
 }
 
 impl LocalCounters {
@@ -171,6 +172,16 @@ impl LocalCounters {
     /// Sets [`Self::complete_through_ms`].
     pub fn set_complete_through_ms(&mut self, at_ms: u64) {
         self.complete_through_ms = at_ms;
+    }
+
+    /// Returns the other subscription of an owner's stream. The report's `covered` refers to this subscription.
+    pub fn standby_subscription(&self) -> Option<SubscriptionId> {
+        self.standby_subscription
+    }
+
+    /// Sets [`Self::standby_subscription`].
+    pub fn set_standby_subscription(&mut self, subscription: Option<SubscriptionId>) {
+        self.standby_subscription = subscription;
     }
 }
 
@@ -191,13 +202,13 @@ impl DerefMut for LocalCounters {
 
 impl From<StreamCounters> for LocalCounters {
     fn from(counters: StreamCounters) -> Self {
-        Self { counters: Some(Box::new(counters)), complete_through_ms: 0 }
+        Self { counters: Some(Box::new(counters)), ..Self::default() }
     }
 }
 
 impl PartialEq for LocalCounters {
     fn eq(&self, other: &Self) -> bool {
-        **self == **other
+        **self == **other && self.standby_subscription == other.standby_subscription
     }
 }
 

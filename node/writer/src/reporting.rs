@@ -485,6 +485,7 @@ impl StreamReporter {
         self.update_local_secondary(owner.has_local_secondary(), &status, now);
         self.report.redundant = redundant;
         self.report.covered = covered;
+        self.report.tally.set_standby_subscription(owner.standby_subscription());
         self.report.unacked_records = (status.ready_records + status.in_flight_records) as u64;
         self.report.retained_frames = status.joining_frames as u64;
         self.awaiting_producer = 0;

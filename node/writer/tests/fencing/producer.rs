@@ -3,7 +3,7 @@
 //! The writer owns one at a time; the world carries its requests. It silently retries a request whose connection broke,
 //! with the same epoch and sequence, no sooner than four fifths of `retry.backoff.ms` (rdkafka_txnmgr.c). The first copy
 //! may then arrive after the second has been answered. It also mirrors the decisions of
-//! `node/src/kafka/producer/`: what a refusal means in each phase, that a slow commit ends the
+//! `node/kafka/src/kafka/producer/`: what a refusal means in each phase, that a slow commit ends the
 //! producer, and how the last stable offset is interpreted.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -14,7 +14,7 @@ use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
 use super::broker::{PartitionFault, PartitionNo, ProducerIdentity, Refusal, Reply, Request, Stamped, TransactionalId};
 use super::bug::Bug;
 
-/// `retry.backoff.ms` is at least 500, less 20 % of jitter: `Tuning` in `node/src/kafka/metadata/history.rs`.
+/// `retry.backoff.ms` is at least 500, less 20 % of jitter: `Tuning` in `node/kafka/src/kafka/metadata/history.rs`.
 pub(crate) const HIDDEN_RETRY_US: u64 = 400_000;
 /// Retry delay after CONCURRENT_TRANSACTIONS (rdkafka_txnmgr.c:902).
 const BUSY_RETRY_US: u64 = 20_000;
@@ -23,7 +23,7 @@ const MARKER_POLL_US: u64 = 1_000;
 /// Timeout for that wait: half the shortest transaction timeout, as in the node. A transaction begun by a late
 /// AddPartitionsToTxn after this commit is aborted at its timeout, and its marker would be mistaken for this one.
 const MARKER_MAX_US: u64 = 350_000;
-/// Maximum number of checks before a new producer's first commit; `CLEARS_MAX` in `node/src/kafka/producer/client.rs`.
+/// Maximum number of checks before a new producer's first commit; `CLEARS_MAX` in `node/kafka/src/kafka/producer/client.rs`.
 const CHECKS_MAX: u32 = 3;
 /// Time allowed for an open transaction to end by itself, as those of other streams do; `OTHERS_MS_MAX` in that file.
 const OTHERS_MAX_US: u64 = 100_000;
@@ -116,7 +116,7 @@ pub(crate) enum Next {
     Over(Outcome),
 }
 
-/// The result for the caller. The writer handles it like the errors in `node/src/kafka/error.rs`.
+/// The result for the caller. The writer handles it like the errors in `node/kafka/src/kafka/error.rs`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Opened,

@@ -1,7 +1,7 @@
 //! A model of Raft as its users see it: one linearizable log with the assignment of each writer.
 //!
 //! Changes are atomic and strictly ordered; the network decides when each node learns of them. Mirrors `assign` and
-//! `new_epoch` of `node/src/control/state.rs`: a new owner gets a new epoch (the log index), a new standby does not.
+//! `new_epoch` of `node/cluster/src/control/state.rs`: a new owner gets a new epoch (the log index), a new standby does not.
 
 use std::rc::Rc;
 

@@ -275,10 +275,12 @@ fn connections_that_end_in_turn_lose_and_duplicate_nothing() {
         assert!(!rig.report().local_secondary_covers() && !rig.report().covered);
         rig.open_own();
         rig.until("covered again", |rig| rig.report().local_secondary_covers());
+        let replaced = rig.report().tally.standby_subscription();
         rig.close_second();
         rig.run(pause_ms);
         rig.open_second();
         rig.until("covered again", |rig| rig.report().local_secondary_covers());
+        assert_ne!(rig.report().tally.standby_subscription(), replaced);
         rig.run(UNRELATED_MS);
     }
     rig.is_whole();

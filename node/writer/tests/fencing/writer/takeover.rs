@@ -15,10 +15,10 @@ use crate::fencing::net::{Ends, Event, Input, Net};
 use crate::fencing::plan::Step;
 use crate::fencing::producer::{Outcome, Producer, Stage};
 
-/// Timeouts of the first init attempts, as `QUICK_INIT_MS` in `node/src/kafka/producer/handle.rs`. The next attempt has none.
+/// Timeouts of the first init attempts, as `QUICK_INIT_MS` in `node/kafka/src/kafka/producer/handle.rs`. The next attempt has none.
 const INIT_TIMEOUTS_MS: [f64; 3] = [12.0, 48.0, 192.0];
 
-/// How long transactions of other streams may hide the tail; `bounds` in `node/src/kafka/tail/reading.rs`.
+/// How long transactions of other streams may hide the tail; `bounds` in `node/kafka/src/kafka/tail/reading.rs`.
 pub(crate) const HIDDEN_MAX_US: u64 = 7_500_000;
 
 /// The same limit when other streams of the writer are waiting.

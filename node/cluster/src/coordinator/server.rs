@@ -1,0 +1,238 @@
+//! The leader's end of the presence streams.
+
+use std::{
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use tokio::{
+    sync::{mpsc, watch},
+    time::{Instant, timeout},
+};
+use tokio_stream::{Stream, wrappers::ReceiverStream};
+use tonic::{Request, Response, Status, Streaming};
+use twinfeed_proto::internal::{PresenceReport, PresenceView, presence_service_server::PresenceService};
+use twinfeed_wire::ConnectionPeer;
+
+use super::{
+    EVENTS_BYTES_MAX, LeaderUpdate, PresenceMessage,
+    actor::{CoordinatorHandle, CoordinatorInput},
+    changes::ViewDeltaEncoder,
+    chunks::{self, ChunkAssembler},
+    wait_for_events,
+};
+use crate::{
+    events::EventLog,
+    health::NO_LEADER,
+    model::{event::EventWatermarks, ids::NodeId, report::NodeReport},
+    raft::{RaftHandle, RaftStatus},
+    supervise::{JobKind, Spawner},
+    telemetry::cause,
+};
+
+const LOG_TARGET: &str = "twinfeed_node::coordinator::server";
+
+/// Interval between the leader's messages to a node, apart from those for events.
+const BULLETIN_EVERY: Duration = Duration::from_millis(200);
+/// Timeout for the first report of a stream.
+const FIRST_REPORT_WITHIN: Duration = Duration::from_secs(2);
+/// Maximum number of messages queued for a node.
+const MESSAGES_MAX: usize = 16;
+
+/// The gRPC presence service. It refuses streams while this node is not the leader.
+pub struct PresenceServer {
+    raft: RaftHandle,
+    coordinator: CoordinatorHandle,
+    events: EventLog,
+    spawner: Spawner,
+    streams: AtomicU64,
+}
+
+impl PresenceServer {
+    pub fn new(raft: RaftHandle, coordinator: CoordinatorHandle, events: EventLog, spawner: Spawner) -> Self {
+        Self { raft, coordinator, events, spawner, streams: AtomicU64::new(0) }
+    }
+}
+
+type ViewStream = Pin<Box<dyn Stream<Item = Result<PresenceView, Status>> + Send>>;
+
+#[tonic::async_trait]
+impl PresenceService for PresenceServer {
+    type PresenceStream = ViewStream;
+
+    async fn presence(
+        &self,
+        request: Request<Streaming<PresenceReport>>,
+    ) -> Result<Response<Self::PresenceStream>, Status> {
+        if !self.coordinator.leads() {
+            return Err(Status::unavailable("this node is not the leader"));
+        }
+        let mut inbound = Inbound {
+            raft: self.raft.clone(),
+            peer: request.extensions().get().cloned(),
+            reports: request.into_inner(),
+            assembler: ChunkAssembler::default(),
+            from: None,
+        };
+        let first = timeout(FIRST_REPORT_WITHIN, inbound.next())
+            .await
+            .map_err(|_| Status::deadline_exceeded("no report within 2 s"))??
+            .ok_or_else(|| Status::invalid_argument("the stream ended before its first report"))?;
+        let stream = self.streams.fetch_add(1, Ordering::Relaxed) + 1;
+        let node = first.report.node_id();
+        let coordinator = self.coordinator.clone();
+        let events = self.events.clone();
+        let session = PresenceSession { stream, coordinator, events, raft: self.raft.status() };
+        let through = first.through.clone();
+        let known = session.receive_report(first, None).await?;
+        let name = known.name.clone();
+        let (out, views) = mpsc::channel(MESSAGES_MAX);
+        self.spawner.spawn(JobKind::PresenceStream, format!("presence of node {node}"), move |_| async move {
+            tokio::select! {
+                () = session.announce(&out, through) => {}
+                ended = session.listen(inbound, known) => if let Err(status) = ended {
+                    tracing::warn!(target: LOG_TARGET, node, error = %describe_end(&name, &status), "presence.refused");
+                    // A node that has disconnected needs no answer.
+                    let _ = out.send(Err(status)).await;
+                }
+            }
+            session.coordinator.send(CoordinatorInput::StreamEnded { stream, node }).await;
+            Ok(())
+        });
+        Ok(Response::new(Box::pin(ReceiverStream::new(views))))
+    }
+}
+
+/// Describes why a node's stream failed. Only a transport failure has a source.
+fn describe_end(node: &str, status: &Status) -> String {
+    let why = cause::describe(status);
+    match std::error::Error::source(status) {
+        Some(_) => format!("lost the connection to {node}: {why}"),
+        None => format!("rejected a report from {node}: {why}"),
+    }
+}
+
+/// The incoming reports of one stream. Each must come from the node that opened it and be addressed to this node.
+struct Inbound {
+    raft: RaftHandle,
+    peer: Option<ConnectionPeer>,
+    reports: Streaming<PresenceReport>,
+    assembler: ChunkAssembler,
+    /// The node that opened the stream.
+    from: Option<NodeId>,
+}
+
+impl Inbound {
+    /// Returns the next report, or None at the end of the stream.
+    async fn next(&mut self) -> Result<Option<PresenceMessage>, Status> {
+        while let Some(message) = self.reports.message().await? {
+            self.raft.check(self.peer.as_ref(), message.envelope.as_ref())?;
+            let sender = message.envelope.map(|envelope| envelope.from_node);
+            if let Some(body) = self.assembler.add(&message.body, message.more)? {
+                let presence: PresenceMessage = serde_json::from_slice(&body)
+                    .map_err(|error| Status::invalid_argument(format!("unreadable report: {error}")))?;
+                let reported = presence.report.node_id();
+                if sender != Some(reported) || *self.from.get_or_insert(reported) != reported {
+                    let sender = sender.unwrap_or_default();
+                    let text = format!(
+                        "node {sender} sent a report of node {reported}: a stream may carry only its own node's reports"
+                    );
+                    return Err(Status::invalid_argument(text));
+                }
+                return Ok(Some(presence));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// One node's stream.
+struct PresenceSession {
+    stream: u64,
+    coordinator: CoordinatorHandle,
+    events: EventLog,
+    raft: watch::Receiver<RaftStatus>,
+}
+
+impl PresenceSession {
+    /// Handles one message and returns the node's updated full report.
+    async fn receive_report(
+        &self,
+        presence: PresenceMessage,
+        known: Option<Arc<NodeReport>>,
+    ) -> Result<Arc<NodeReport>, Status> {
+        // Store the events before an update can acknowledge them.
+        presence.events.into_iter().for_each(|event| self.events.receive(event));
+        let report = presence.report.apply_shared(known);
+        let report = report.ok_or_else(|| Status::invalid_argument("a stream must begin with a full report"))?;
+        let received =
+            CoordinatorInput::Report { stream: self.stream, report: report.clone(), suspects: presence.suspects };
+        self.coordinator.send(received).await;
+        Ok(report)
+    }
+
+    /// Forwards reports to the coordinator until the stream ends or fails.
+    async fn listen(&self, mut inbound: Inbound, mut known: Arc<NodeReport>) -> Result<(), Status> {
+        while let Some(presence) = inbound.next().await? {
+            known = self.receive_report(presence, Some(known)).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends view deltas at intervals, and events at once, for as long as this node is the leader.
+    async fn announce(&self, out: &mpsc::Sender<Result<PresenceView, Status>>, mut sent: EventWatermarks) {
+        let mut added = self.events.added();
+        let mut tick = tokio::time::interval(BULLETIN_EVERY);
+        let mut reported_view = ViewDeltaEncoder::default();
+        let mut sent_at = Instant::now();
+        loop {
+            tokio::select! {
+                _ = tick.tick() => {}
+                () = wait_for_events(&mut added, sent_at) => {}
+            }
+            sent_at = Instant::now();
+            // Events that do not fit into one message follow at once.
+            loop {
+                if !self.coordinator.leads() {
+                    return;
+                }
+                let events: Vec<_> = self.events.next_batch(&mut sent, EVENTS_BYTES_MAX);
+                let more = !events.is_empty();
+                let events = events.into_iter().map(|event| (*event).clone()).collect();
+                let mut view = self.coordinator.view_delta(&mut reported_view);
+                // Without a quorum this node may have been replaced, which the followers that it still reaches cannot tell.
+                if self.raft.borrow().leader.is_none() {
+                    view.leader = NO_LEADER;
+                }
+                let update = LeaderUpdate { view, through: self.events.through(), events };
+                if !send(out, &update).await {
+                    return;
+                }
+                if !more {
+                    break;
+                }
+            }
+        }
+    }
+}
+
+/// Sends an update. Returns false if it cannot be encoded or the node has disconnected.
+async fn send(out: &mpsc::Sender<Result<PresenceView, Status>>, update: &LeaderUpdate) -> bool {
+    let body = match serde_json::to_vec(update) {
+        Ok(body) => body,
+        Err(error) => {
+            tracing::error!(target: LOG_TARGET, %error, "presence.unwritable");
+            return false;
+        }
+    };
+    for (body, more) in chunks::split(body) {
+        if out.send(Ok(PresenceView { body, more })).await.is_err() {
+            return false;
+        }
+    }
+    true
+}

@@ -1,0 +1,46 @@
+//! All access to Kafka: one fenced transactional producer per writer, however many streams it has, the tail reader for
+//! takeovers, and topic management. `pipeline` and `worker` call it; it knows nothing of Raft, streams or
+//! deduplication.
+//!
+//! Imports point downwards (`tests/layering.rs`): `producer` and `tail` use `topic`, `replicas`, `options` and `metadata`, in that
+//! order, and all of them use the remaining files.
+//!
+//! It gives two guarantees. A write either returns `Committed`, or an error that states what may have happened to it.
+//! And a producer that was fenced, or whose outcome is unknown, never reopens itself.
+//! The underlying rules were measured on Kafka 4.3.0 with librdkafka 2.12.1; each is explained where it is enforced.
+
+mod blocking;
+mod callbacks;
+mod connection;
+mod dry_run;
+mod error;
+mod lookup_schedule;
+mod metadata;
+mod options;
+mod overrides;
+mod partition;
+mod producer;
+mod properties;
+pub mod record;
+mod replicas;
+mod staleness;
+mod tail;
+pub mod task;
+mod tokens;
+mod topic;
+
+pub use crate::deprecated::kafka::*;
+pub use crate::records::{Conversion, ConversionConfig, DeadLetters, SequenceCoverage, Target};
+pub use dry_run::{default_value, dry_run};
+pub use error::{Error, Retry, WriteError};
+pub use metadata::{SharedTopicClients, TopicCreation};
+pub use options::Options;
+pub use overrides::{Overrides, overrides};
+pub use producer::{
+    Batch, Committed, FencedProducer, InitCause, InitPermit, InitPermits, Ledgers, StreamLedger, WarmProducer,
+};
+pub use properties::check_property;
+pub use record::OutRecord;
+pub use tail::{HistoryScope, Tail, TailReader, TailRecord, TimedTail, read_history};
+pub use tokens::{OAuthToken, TokenSource};
+pub use topic::{TopicInfo, check_keyless, ensure_any_topics, ensure_topics, existing_topics};

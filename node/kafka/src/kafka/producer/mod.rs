@@ -1,0 +1,23 @@
+//! The fenced transactional producer of a writer. `handle` is its interface and thread, `client` one librdkafka
+//! producer, and `diagnosis` finds the cause of a failed write.
+
+mod batch;
+mod client;
+mod committer;
+mod diagnosis;
+mod handle;
+mod init_permits;
+mod leadership;
+mod ledger;
+mod markers;
+mod preparation;
+mod steps;
+mod transaction;
+mod visibility;
+
+pub use batch::Batch;
+pub use handle::{Committed, FencedProducer, WarmProducer};
+pub use init_permits::{InitCause, InitPermit, InitPermits};
+pub use ledger::{Ledgers, StreamLedger};
+pub(super) use steps::{AbortError, abort_transaction, spawn_polling};
+pub(super) use visibility::{CLEARS_MAX, PartitionSpan, is_open_before, poll_stable_offsets, settle, wait_for_markers};

@@ -1,0 +1,15 @@
+//! Turns messages into records: transforms and converters, routing, partitions, timestamps and dead letters. Pure;
+//! `kafka` calls it before each transaction.
+
+mod conversion;
+mod event_time;
+mod fault;
+pub mod marks;
+mod partitioner;
+mod target;
+
+pub use conversion::{Conversion, ConversionConfig, DeadLetters, SequenceCoverage};
+pub(crate) use conversion::{PartitionCounts, Refusal, Unconvertible};
+pub use fault::{Fault, Origin};
+pub use partitioner::partition_of;
+pub use target::Target;
