@@ -1,6 +1,6 @@
 //! The errors of the three drivers, classified by what the caller does about them.
 
-use std::{error::Error, fmt};
+use std::{error::Error, fmt, io};
 
 use rusqlite::ErrorCode;
 use twinfeed_connectors::TaskError;
@@ -36,14 +36,14 @@ const LOGIN: &str = "; check connection.user, connection.password and the server
 const PARTITION: &str = "a row belongs to no partition of the table; create the partition";
 const ENABLE_TLS: &str = "; enable TLS on the server, or change sslmode";
 const PACKET: &str = "; raise that setting of the server";
+const CLIENT_CERTIFICATE: &str = "; check sslcert, sslkey and the server's TLS settings";
+const SERVER_CERTIFICATE: &str = "; check sslrootcert, the host name in connection.url and the server's certificate";
 
 /// The words by which an error of a driver is known to need an operator, and the remedy. The drivers keep most of these
 /// kinds of error private.
-const CLIENT_REMEDIES: [(&str, &str); 6] = [
+const CLIENT_REMEDIES: [(&str, &str); 4] = [
     ("max_allowed_packet", PACKET),
     ("does not support TLS", ENABLE_TLS),
-    ("fatal alert", "; check sslcert, sslkey and the server's TLS settings"),
-    ("certificate", "; check sslrootcert, the host name in connection.url and the server's certificate"),
     ("password missing", LOGIN),
     ("authentication", LOGIN),
 ];
@@ -88,8 +88,10 @@ impl DbError {
                 message = format!("{message}: {text}");
             }
         }
-        match CLIENT_REMEDIES.iter().find(|(words, _)| message.contains(words)) {
-            Some((_, remedy)) => Self::new(ErrorKind::Blocked, message + remedy),
+        let driver_remedy =
+            CLIENT_REMEDIES.iter().find(|(words, _)| message.contains(words)).map(|(_, remedy)| *remedy);
+        match tls_remedy(error).or(driver_remedy) {
+            Some(remedy) => Self::new(ErrorKind::Blocked, message + remedy),
             None => Self::new(ErrorKind::Unavailable, message),
         }
     }
@@ -104,6 +106,24 @@ impl DbError {
             }
             (error, _) => error,
         }
+    }
+}
+
+/// Returns the remedy if the error, or one of its causes, is a TLS error that needs an operator.
+fn tls_remedy(error: &(dyn Error + 'static)) -> Option<&'static str> {
+    if let Some(tls) = error.downcast_ref::<rustls::Error>() {
+        return match tls {
+            rustls::Error::AlertReceived(_) => Some(CLIENT_CERTIFICATE),
+            rustls::Error::InvalidCertificate(_)
+            | rustls::Error::InvalidCertRevocationList(_)
+            | rustls::Error::NoCertificatesPresented => Some(SERVER_CERTIFICATE),
+            _ => None,
+        };
+    }
+    // The source of an IO error is not the error that it wraps, but the source of that one.
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        Some(wrapped) => tls_remedy(wrapped),
+        None => tls_remedy(error.source()?),
     }
 }
 
