@@ -65,7 +65,7 @@ impl RestCall<'_> {
         let target = Some(creation.target()?);
         let saved =
             retry_without_leader(|| self.admin.create(self.caller, name, &config, target, self.options())).await;
-        self.saved(name, &saved.map_err(|error| refusal(name, &config, error))?, headers)
+        self.saved(name, &saved.map_err(|error| refusal(name, &config, &config, error))?, headers)
     }
 
     /// Answers a create or an update.
@@ -98,7 +98,7 @@ impl RestCall<'_> {
         let name = name.trim();
         let config = body::config(&body::parse::<RawConfigValues>(body)?)?;
         check_identity(name, &config)?;
-        self.update(Update { name, config: &config, mask: &[], allow_missing: true }, headers).await
+        self.update(Update { name, config: &config, mask: &[], allow_missing: true }, &config, headers).await
     }
 
     /// Applies a JSON merge patch: null removes a key.
@@ -113,12 +113,13 @@ impl RestCall<'_> {
         if mask.is_empty() {
             return self.info(name).await;
         }
-        self.update(Update { name, config: &config, mask: &mask, allow_missing: false }, headers).await
+        self.update(Update { name, config: &config, mask: &mask, allow_missing: false }, &patched, headers).await
     }
 
-    async fn update(&self, update: Update<'_>, headers: &HeaderMap) -> RestResult {
+    /// Applies an update. `complete` is the configuration that results from it.
+    async fn update(&self, update: Update<'_>, complete: &Config, headers: &HeaderMap) -> RestResult {
         let saved = retry_without_leader(|| self.admin.update(self.caller, update, self.options())).await;
-        self.saved(update.name, &saved.map_err(|error| refusal(update.name, update.config, error))?, headers)
+        self.saved(update.name, &saved.map_err(|error| refusal(update.name, update.config, complete, error))?, headers)
     }
 
     pub(super) async fn delete(&self, name: &str) -> RestResult {

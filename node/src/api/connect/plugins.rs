@@ -97,7 +97,7 @@ impl RestCall<'_> {
         }
         let mut errors = match self.admin.validate(name, &config).await {
             Ok(_) => Vec::new(),
-            Err(Error::Invalid { fields, .. }) => worded(name, fields),
+            Err(Error::Invalid { fields, .. }) => worded(name, &config, fields),
             Err(error) => return Err(error.into()),
         };
         if let Some(unknown) = errors.iter().find(|error| error.key == CONNECTOR_CLASS) {

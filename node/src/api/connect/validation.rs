@@ -28,10 +28,11 @@ pub(super) fn check_identity(name: &str, config: &Config) -> Result<(), RestErro
     Err(RestError::bad_request(format!("Connector config {{{all}}} contains no connector type")))
 }
 
-/// Converts the error of a create or an update of `config`.
-pub(super) fn refusal(name: &str, config: &Config, error: Error) -> RestError {
+/// Converts the error of a create or an update. `config` holds the keys of the request, and `complete` is the
+/// configuration that results from it; they differ only for a patch.
+pub(super) fn refusal(name: &str, config: &Config, complete: &Config, error: Error) -> RestError {
     let Error::Invalid { fields, .. } = error else { return error.into() };
-    let errors = worded(name, fields);
+    let errors = worded(name, complete, fields);
     let has_class = config.get(CONNECTOR_CLASS).is_some_and(|class| !class.trim().is_empty());
     match errors.iter().find(|error| error.key == CONNECTOR_CLASS && has_class) {
         Some(unknown) => RestError::bad_request(&unknown.message),
@@ -39,8 +40,8 @@ pub(super) fn refusal(name: &str, config: &Config, error: Error) -> RestError {
     }
 }
 
-/// Rewords the fields of an [`Error::Invalid`].
-pub(super) fn worded(name: &str, mut errors: Vec<FieldError>) -> Vec<FieldError> {
+/// Rewords the fields of an [`Error::Invalid`] about the complete configuration `config`.
+pub(super) fn worded(name: &str, config: &Config, mut errors: Vec<FieldError>) -> Vec<FieldError> {
     errors.retain(|error| error.key != "name");
     for error in &mut errors {
         error.key = error.key.strip_prefix(CONFIG_FIELD).unwrap_or(&error.key).to_owned();
@@ -48,9 +49,10 @@ pub(super) fn worded(name: &str, mut errors: Vec<FieldError>) -> Vec<FieldError>
     if let Some(why) = name_error(name) {
         errors.insert(0, FieldError { key: "name".to_owned(), message: why, hint: String::new() });
     }
-    // In Connect, the connector's own validator reports this in addition to the framework's.
-    let missing = errors.iter().position(|error| error.key == WEBSOCKET_URL && error.message.starts_with("Missing"));
-    if let Some(at) = missing {
+    // In Connect, the connector's own validator reports a missing URL in addition to the framework's.
+    if !config.contains_key(WEBSOCKET_URL)
+        && let Some(at) = errors.iter().position(|error| error.key == WEBSOCKET_URL)
+    {
         let message = format!("Invalid value null for configuration {WEBSOCKET_URL}: WebSocket URL cannot be null");
         errors.insert(at + 1, FieldError { key: WEBSOCKET_URL.to_owned(), message, hint: String::new() });
     }
