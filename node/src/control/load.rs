@@ -10,7 +10,11 @@ use super::placement_model::NodeFacts;
 use crate::model::ids::NodeId;
 
 /// Owner and standby of one writer.
-pub(super) type Roles = (NodeId, Option<NodeId>);
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Roles {
+    pub(super) owner: NodeId,
+    pub(super) standby: Option<NodeId>,
+}
 
 /// A node that can take work, with the number of writers it owns and its total number of roles.
 struct AvailableNode<'a> {
@@ -116,7 +120,7 @@ impl<'a> NodeLoads<'a> {
     /// Records a change in a writer's roles.
     pub(super) fn change(&mut self, before: Option<Roles>, current: Option<Roles>) {
         let touched =
-            || [before, current].into_iter().flatten().flat_map(|(owner, standby)| [Some(owner), standby]).flatten();
+            || [before, current].into_iter().flatten().flat_map(|roles| [Some(roles.owner), roles.standby]).flatten();
         touched().for_each(|id| self.unrank(id));
         if let Some(roles) = before {
             self.count(roles, -1);
@@ -127,7 +131,8 @@ impl<'a> NodeLoads<'a> {
         touched().for_each(|id| self.rank(id));
     }
 
-    fn count(&mut self, (owner, standby): Roles, by: i64) {
+    fn count(&mut self, roles: Roles, by: i64) {
+        let Roles { owner, standby } = roles;
         if let Some(free) = self.free.get_mut(&owner) {
             free.owned += by;
             free.total += by;
@@ -167,7 +172,8 @@ mod tests {
                 leads: false,
             };
             let nodes: Vec<NodeFacts> = (1..=nodes).map(node).collect();
-            let load = NodeLoads::new(&nodes, [(1, Some(2)), (1, Some(3)), (1, Some(2))].into_iter());
+            let roles = [2, 3, 2].map(|standby| Roles { owner: 1, standby: Some(standby) });
+            let load = NodeLoads::new(&nodes, roles.into_iter());
             load.candidates(1, "1", None).count()
         };
         assert_eq!((looks(30), looks(1_000)), (9, 9), "in each of three zones one more than the owner has standbys");

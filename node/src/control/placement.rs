@@ -29,7 +29,7 @@ pub fn solve(nodes: &[NodeFacts], writers: &[WriterFacts]) -> Vec<Placement> {
     let mut place = |writer: &WriterFacts| {
         let (owner, standby) = cluster.place(writer);
         let before = roles(writer);
-        let current = owner.map(|owner| (owner, standby));
+        let current = owner.map(|owner| Roles { owner, standby });
         if before != current {
             cluster.load.change(before, current);
         }
@@ -39,7 +39,7 @@ pub fn solve(nodes: &[NodeFacts], writers: &[WriterFacts]) -> Vec<Placement> {
 }
 
 pub(super) fn roles(writer: &WriterFacts) -> Option<Roles> {
-    writer.assignment.as_ref().map(|assignment| (assignment.owner, assignment.standby))
+    writer.assignment.as_ref().map(|assignment| Roles { owner: assignment.owner, standby: assignment.standby })
 }
 
 /// Owner and standby, where a node is available.

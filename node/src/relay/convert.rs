@@ -131,7 +131,8 @@ pub(super) fn owner_to_wire(queued: Queued<StreamMessage<OwnerMessage>>) -> wire
             (0, Kind::Question(OwnerQuestion { asked_at_ms, subscription, behind_ms, away_ms }))
         }
         OwnerMessage::Trail { committed, records } => {
-            let records = records.into_iter().map(unseen_to_wire).collect();
+            let records =
+                records.into_iter().map(|(record, fingerprint)| unseen_to_wire(record, fingerprint)).collect();
             (0, Kind::Trail(Trail { committed: offsets_to_wire(committed), records }))
         }
         OwnerMessage::Merge { number, committed, message } => {
@@ -154,7 +155,7 @@ fn offsets_to_wire(offsets: Vec<(i32, i64)>) -> Vec<PartitionOffset> {
     offsets.into_iter().map(|(partition, offset)| PartitionOffset { partition, offset }).collect()
 }
 
-fn unseen_to_wire((record, fingerprint): (RecordId, Fingerprint)) -> UnseenRecord {
+fn unseen_to_wire(record: RecordId, fingerprint: Fingerprint) -> UnseenRecord {
     UnseenRecord {
         epoch: record.epoch,
         sequence: record.sequence,
@@ -164,7 +165,7 @@ fn unseen_to_wire((record, fingerprint): (RecordId, Fingerprint)) -> UnseenRecor
 }
 
 fn ack_to_wire(ack: Ack, committed: Vec<PartitionOffset>) -> wire::Ack {
-    let unseen = ack.unseen.into_iter().map(unseen_to_wire).collect();
+    let unseen = ack.unseen.into_iter().map(|(record, fingerprint)| unseen_to_wire(record, fingerprint)).collect();
     let mut resolved: Vec<ResolvedRun> = Vec::new();
     for Resolved { subscription, index, record } in ack.resolved {
         let next = |run: &&mut ResolvedRun| {

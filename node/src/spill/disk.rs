@@ -22,7 +22,12 @@ use crate::model::ids::StreamId;
 
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
-type SegmentId = (StreamId, u64);
+/// Identifies the file of one segment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SegmentId {
+    pub(super) stream: StreamId,
+    pub(super) number: u64,
+}
 
 pub(super) enum DiskJob {
     Append(SegmentId, Append),
@@ -172,8 +177,8 @@ impl SpillDisk {
         }
     }
 
-    fn path(&self, (stream, segment): SegmentId) -> PathBuf {
-        self.dir.join(name(stream.0)).join(name(segment))
+    fn path(&self, segment: SegmentId) -> PathBuf {
+        self.dir.join(name(segment.stream.0)).join(name(segment.number))
     }
 }
 
@@ -207,7 +212,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
         let mut disk = SpillDisk::new(dir.path().to_owned(), 0);
-        let segment = (StreamId(1), 0);
+        let segment = SegmentId { stream: StreamId(1), number: 0 };
         let append = |at, chunk: &'static str| {
             DiskJob::Append(segment, Append { at, chunk: chunk.into(), results: sender.clone() })
         };
@@ -228,7 +233,7 @@ mod tests {
     fn a_missing_file_reads_as_empty_and_an_unreadable_one_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let disk = SpillDisk::new(dir.path().to_owned(), 0);
-        let segment = (StreamId(1), 0);
+        let segment = SegmentId { stream: StreamId(1), number: 0 };
         assert_eq!(disk.read(segment), Ok(Bytes::new()));
         fs::create_dir_all(disk.path(segment)).unwrap();
         assert!(disk.read(segment).is_err_and(|why| why.contains("remove the file")));

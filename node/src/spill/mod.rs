@@ -19,7 +19,7 @@ use std::{
 use tokio::sync::{mpsc::UnboundedSender, oneshot};
 use twinfeed_writer::{SpillRequest, SpillResult};
 
-use self::disk::{DiskJob, SpillDisk};
+use self::disk::{DiskJob, SegmentId, SpillDisk};
 use crate::model::ids::StreamId;
 
 /// Disk space that spills leave free: the Raft log is on the same disk, and a node exits if it cannot write that.
@@ -99,7 +99,9 @@ impl SpillStore {
         for (stream, files) in self.streams().extract_if(.., is_over) {
             let bytes: u64 = files.segments.values().sum();
             tracing::info!(stream = %disk::name(stream.0), bytes, "spill.swept");
-            files.segments.into_keys().for_each(|segment| self.send(DiskJob::Remove((stream, segment))));
+            for number in files.segments.into_keys() {
+                self.send(DiskJob::Remove(SegmentId { stream, number }));
+            }
         }
     }
 
@@ -132,12 +134,15 @@ impl SpillHandle {
             SpillRequest::Append(segment, chunk) => {
                 let bytes = files.segments.entry(segment).or_default();
                 let at = std::mem::replace(bytes, *bytes + chunk.len() as u64);
-                DiskJob::Append((stream, segment), disk::Append { at, chunk, results: self.results.clone() })
+                DiskJob::Append(
+                    SegmentId { stream, number: segment },
+                    disk::Append { at, chunk, results: self.results.clone() },
+                )
             }
-            SpillRequest::Read(segment) => DiskJob::Read((stream, segment), self.results.clone()),
+            SpillRequest::Read(segment) => DiskJob::Read(SegmentId { stream, number: segment }, self.results.clone()),
             SpillRequest::Remove(segment) => {
                 files.segments.remove(&segment);
-                DiskJob::Remove((stream, segment))
+                DiskJob::Remove(SegmentId { stream, number: segment })
             }
         });
         if files.segments.is_empty() {

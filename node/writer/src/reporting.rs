@@ -352,7 +352,8 @@ impl StreamReporter {
         let tally = &mut self.report.tally;
         *(if *set_aside { &mut tally.dead_letters } else { &mut tally.dropped[DropReason::Failed as usize] }) += failed;
         if *failed > 0 {
-            self.failed.add(*failed, *read_ms, why);
+            let (first_ms, last_ms) = *read_ms;
+            self.failed.add(*failed, first_ms, last_ms, why);
         }
     }
 

@@ -33,7 +33,7 @@ fn response(owner: &WriterReport, subscriptions: Vec<Subscription>) -> CompareCo
         skew_ms: stats.skew_ms,
         messages: stats.of,
         pointers: comparison.map(|found| found.pointers.clone()).unwrap_or_default(),
-        samples: comparison.map(|found| found.pairs.iter().cloned().map(pair).collect()).unwrap_or_default(),
+        samples: comparison.map(|found| sample_pairs(&found.pairs)).unwrap_or_default(),
         advice: match (comparison, state) {
             (Some(found), _) => found.advice.clone(),
             (None, State::Unmatched | State::Differ) => {
@@ -53,8 +53,8 @@ fn response(owner: &WriterReport, subscriptions: Vec<Subscription>) -> CompareCo
     }
 }
 
-fn pair((primary, secondary): (String, String)) -> SamplePair {
-    SamplePair { primary, secondary }
+fn sample_pairs(pairs: &[(String, String)]) -> Vec<SamplePair> {
+    pairs.iter().cloned().map(|(primary, secondary)| SamplePair { primary, secondary }).collect()
 }
 
 fn classify(owner: &WriterReport, subscriptions: &[Subscription]) -> (State, String) {

@@ -113,7 +113,8 @@ impl DifferenceSampler {
                 if !is_due || !recent.is_ready(now_ms) {
                     return;
                 }
-                let others = nearest(merge, reference.other(), recent.read_ns);
+                let (from_ns, to_ns) = recent.read_ns;
+                let others = nearest(merge, reference.other(), from_ns, to_ns);
                 let mut sides = [recent.payloads.as_slice(), others.as_slice()];
                 if *reference == Side::Standby {
                     sides.swap(0, 1);
@@ -280,7 +281,7 @@ fn kept(payload: &Bytes) -> Bytes {
 }
 
 /// Returns the frames of a joining side that were received around the given time, oldest first.
-fn nearest(merge: &Merge<Payload>, side: Side, (from_ns, to_ns): (u64, u64)) -> Vec<Bytes> {
+fn nearest(merge: &Merge<Payload>, side: Side, from_ns: u64, to_ns: u64) -> Vec<Bytes> {
     let middle_ns = from_ns / 2 + to_ns / 2;
     let mut frames: Vec<_> = merge.samples(side, usize::MAX).map(|(_, payload)| payload).collect();
     let first = frames.partition_point(|payload| payload.received_at_ns < middle_ns);

@@ -214,7 +214,7 @@ impl SequenceOrder {
             SequenceStep::InOrder => {}
             SequenceStep::Skips { from, to, after_ms } => {
                 let hole = Hole { name: channel.name.clone(), to, read_ms: (after_ms, read_ms), since_ms: now_ms };
-                self.holes.push((range.channel, from), hole);
+                self.holes.push(range.channel, from, hole);
             }
             SequenceStep::Late => self.holes.fill(range),
             SequenceStep::Restarted => self.holes.end(range.channel),

@@ -26,8 +26,9 @@ impl StreamReporter {
     fn lost(&mut self, messages: u64, read_ms: (u64, u64)) {
         self.report.tally.gap_messages += messages;
         self.report.tally.dropped[DropReason::BufferFull as usize] += messages;
-        self.dropped.add(messages, read_ms, "");
-        self.log_gap(GapCause::BufferFull, read_ms.0, read_ms.1);
+        let (first_ms, last_ms) = read_ms;
+        self.dropped.add(messages, first_ms, last_ms, "");
+        self.log_gap(GapCause::BufferFull, first_ms, last_ms);
     }
 
     /// Counts a message that a full standby dropped before its owner wrote it. `open` such messages are now unconfirmed.

@@ -72,7 +72,7 @@ impl StreamReporter {
     }
 
     pub(crate) fn old_timestamps(&mut self, records: u64, topic: &str, now: Now) {
-        self.kafka.old_timestamps.add(records, (now.wall_ms(), now.wall_ms()), topic);
+        self.kafka.old_timestamps.add(records, now.wall_ms(), now.wall_ms(), topic);
     }
 
     pub(crate) fn records_lost(&mut self, partition: &str, offsets: i64, after_ms: u64, now: Now) {

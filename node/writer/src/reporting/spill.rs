@@ -50,7 +50,7 @@ impl StreamReporter {
         self.event("spill.failed", text, &[], now);
     }
 
-    pub(crate) fn spill_damaged(&mut self, messages: u64, (from_ms, to_ms): (u64, u64), now: Now) {
+    pub(crate) fn spill_damaged(&mut self, messages: u64, from_ms: u64, to_ms: u64, now: Now) {
         if messages == 0 {
             return;
         }

@@ -17,11 +17,11 @@ pub(crate) struct EventSummary {
 impl EventSummary {
     pub(crate) fn add_one(&mut self, received_at_ns: u64) {
         let at_ms = received_at_ns / 1_000_000;
-        self.add(1, (at_ms, at_ms), "");
+        self.add(1, at_ms, at_ms, "");
     }
 
     /// Adds messages received between the two times, with the reason for the first.
-    pub(crate) fn add(&mut self, messages: u64, (first_ms, last_ms): (u64, u64), why: &str) {
+    pub(crate) fn add(&mut self, messages: u64, first_ms: u64, last_ms: u64, why: &str) {
         if self.read_ms.is_none() {
             why.clone_into(&mut self.first);
         }
@@ -47,10 +47,10 @@ mod tests {
     #[test]
     fn the_first_occurrence_is_reported_immediately_and_later_ones_as_a_sum() {
         let mut summed = EventSummary::default();
-        summed.add(2, (5, 7), "a field is missing");
+        summed.add(2, 5, 7, "a field is missing");
         assert_eq!((summed.due(0), summed.first.as_str()), (Some((2, 5, 7)), "a field is missing"));
         summed.add_one(9_000_000);
-        summed.add(3, (8, 30), "another");
+        summed.add(3, 8, 30, "another");
         assert_eq!(summed.due(SUMMED_MS - 1), None);
         assert_eq!(summed.due(SUMMED_MS), Some((4, 8, 30)));
         assert_eq!(summed.due(9 * SUMMED_MS), None, "nothing has happened since");

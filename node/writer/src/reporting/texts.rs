@@ -100,7 +100,7 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
             ),
         ),
         Notice::Unproven { subscription, side, from_ms, to_ms } => {
-            ("gap", unproven(*subscription, *side, (wall(*from_ms), wall(*to_ms))))
+            ("gap", unproven(*subscription, *side, wall(*from_ms), wall(*to_ms)))
         }
         Notice::FeedsAgree { subscription, lasted_ms } => (
             "feeds.agree",
@@ -114,7 +114,7 @@ pub(crate) fn describe(notice: &Notice, wall: impl Fn(u64) -> u64) -> (&'static 
     }
 }
 
-fn unproven(subscription: SubscriptionId, side: Side, (from_ms, to_ms): (u64, u64)) -> String {
+fn unproven(subscription: SubscriptionId, side: Side, from_ms: u64, to_ms: u64) -> String {
     let when = between(from_ms, to_ms);
     format!(
         "subscription {:016x} {} was incomplete, and no other subscription covered the feed {when}: messages \

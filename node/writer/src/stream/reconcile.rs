@@ -137,7 +137,9 @@ impl WriterStream {
             };
         }
         self.spill.keep(|contents| *contents != SegmentContents::Leftover);
-        damaged.into_iter().for_each(|(missing, read_ms)| self.reporter.spill_damaged(missing, read_ms, now));
+        for (missing, (from_ms, to_ms)) in damaged {
+            self.reporter.spill_damaged(missing, from_ms, to_ms, now);
+        }
         self.reporter.spill_reconciled(reconciled.kept.len(), now);
         init.is_reconciled = true;
         self.go_live(init, TopicReading { found, tail_records }, through_ms, now);

@@ -146,7 +146,8 @@ impl WriterStream {
         let frames =
             numbered.into_iter().map(|(sequence, frame)| (sequence, frame.into_frame(&self.settings.identity)));
         let missing = owner.merge.restore(contents.last_sequence().unwrap_or(0), frames);
-        self.reporter.spill_damaged(missing, *read_ms, now);
+        let (from_ms, to_ms) = *read_ms;
+        self.reporter.spill_damaged(missing, from_ms, to_ms, now);
     }
 }
 

@@ -67,7 +67,7 @@ struct RangeList {
 }
 
 impl SequenceHoles {
-    pub(super) fn push(&mut self, (channel, from): (u128, u64), hole: Hole) {
+    pub(super) fn push(&mut self, channel: u128, from: u64, hole: Hole) {
         while self.holes.len() >= HOLES_MAX {
             if self.reported.is_empty() {
                 self.give_up(0);
@@ -92,7 +92,7 @@ impl SequenceHoles {
             let was_reported = !self.unreported.iter().any(|(_, unreported)| *unreported == key);
             if was_reported {
                 self.reported.retain(|reported| *reported != key);
-                self.late.add(&hole, (first, last));
+                self.late.add(&hole, first, last);
             } else {
                 self.unreported.retain(|(_, unreported)| *unreported != key);
             }
@@ -103,7 +103,7 @@ impl SequenceHoles {
                     self.reported.push_back(key);
                     self.holes.insert(key, rest);
                 } else {
-                    self.push(key, rest);
+                    self.push(key.0, key.1, rest);
                 }
             }
         }
@@ -135,7 +135,7 @@ impl SequenceHoles {
     fn give_up(&mut self, at: usize) {
         let Some((_, key)) = self.unreported.remove(at) else { return };
         if let Some(hole) = self.holes.get(&key) {
-            self.lost.add(hole, (key.1, hole.to));
+            self.lost.add(hole, key.1, hole.to);
             self.reported.push_back(key);
             self.to_ask.push_back(key);
             self.to_ask.drain(..self.to_ask.len().saturating_sub(HOLES_MAX));
@@ -215,8 +215,9 @@ impl SequenceHoles {
 }
 
 impl RangeList {
-    fn add(&mut self, hole: &Hole, (from, to): (u64, u64)) {
-        self.summed.add((to - from).saturating_add(1), hole.read_ms, "");
+    fn add(&mut self, hole: &Hole, from: u64, to: u64) {
+        let (first_ms, last_ms) = hole.read_ms;
+        self.summed.add((to - from).saturating_add(1), first_ms, last_ms, "");
         if self.named.len() >= NAMED_MAX {
             self.unnamed += 1;
             return;
@@ -276,9 +277,9 @@ mod tests {
     #[test]
     fn numbers_that_arrive_in_time_are_not_reported() {
         let mut holes = SequenceHoles::default();
-        holes.push((1, 5), hole(9, 0));
-        holes.push((1, 12), hole(12, 10));
-        holes.push((2, 5), hole(5, 10));
+        holes.push(1, 5, hole(9, 0));
+        holes.push(1, 12, hole(12, 10));
+        holes.push(2, 5, hole(5, 10));
         holes.fill(range(7, 7));
         holes.fill(range(1, 5));
         holes.fill(range(12, 14));
@@ -289,7 +290,7 @@ mod tests {
     #[test]
     fn numbers_that_arrive_after_their_report_are_reported_again() {
         let mut holes = SequenceHoles::default();
-        holes.push((1, 5), hole(9, 0));
+        holes.push(1, 5, hole(9, 0));
         assert_eq!(reported(&mut holes, WAIT_MS), [(true, 5, "btc 5 to 9".to_owned())]);
         holes.fill(range(6, 7));
         holes.fill(range(7, 8));
@@ -303,7 +304,7 @@ mod tests {
     #[test]
     fn a_gap_is_filled_only_when_all_its_numbers_have_arrived() {
         let mut holes = SequenceHoles::default();
-        holes.push((1, 5), hole(9, 0));
+        holes.push(1, 5, hole(9, 0));
         holes.due_reports(WAIT_MS, WAIT_MS);
         for (arrived, now_ms, is_filled) in [(range(5, 7), 60_000, false), (range(8, 9), 120_000, true)] {
             holes.fill(arrived);
@@ -316,7 +317,7 @@ mod tests {
     fn no_hole_is_dropped_unreported_on_overflow_or_sequence_restart() {
         let mut holes = SequenceHoles::default();
         for number in 0..HOLES_MAX as u64 + 10 {
-            holes.push((1, number * 2), hole(number * 2, 0));
+            holes.push(1, number * 2, hole(number * 2, 0));
         }
         let reported_now = holes.due_reports(WAIT_MS, 1);
         assert_eq!(reported_now.iter().map(|reported| reported.count).sum::<u64>(), 10);
@@ -331,7 +332,7 @@ mod tests {
     fn nearby_holes_are_requested_together() {
         let mut holes = SequenceHoles::default();
         for (channel, from, to) in [(1, 5, 9), (1, 700, 702), (1, 2_000, 2_000), (2, 5, 5), (1, 2_500, 2_500)] {
-            holes.push((channel, from), hole(to, 0));
+            holes.push(channel, from, hole(to, 0));
         }
         holes.due_reports(WAIT_MS, WAIT_MS);
         let mut asked = Vec::new();
