@@ -34,7 +34,9 @@ pub(super) fn collect(node: Node, found: &mut Found) -> Result<(), Problem> {
             "beside \"items\"",
             "move it into a connector",
         )?;
-        map.take("items").into_iter().try_for_each(|items| collect(items, found))?;
+        if let Some(items) = map.take("items") {
+            collect(items, found)?;
+        }
     } else if kubernetes::is_resource(&map) {
         kubernetes::collect(map, line, found)?;
     } else {
