@@ -13,6 +13,7 @@ mod protobuf;
 mod scalars;
 mod settings;
 mod source;
+mod unusable;
 mod varint;
 
 use std::{
@@ -26,6 +27,7 @@ pub(crate) use self::settings::Settings;
 use self::{
     misfit::Misfit,
     settings::{Choice, Subject},
+    unusable::UnusableSchema,
 };
 pub use self::{
     settings::registry_connection_key,
@@ -203,10 +205,10 @@ impl RegistryCodec {
         })
     }
 
-    fn parse(&self, schema: &RegisteredSchema) -> Result<Box<dyn Format>, String> {
+    fn parse(&self, schema: &RegisteredSchema) -> Result<Box<dyn Format>, UnusableSchema> {
         let settings = self.settings.clone();
         if let Some(other) = schema.format.as_ref().filter(|name| *name != settings.format.name()) {
-            return Err(format!("its type is {other}, not {}", settings.format.name()));
+            return Err(UnusableSchema::OtherFormat { found: other.clone(), expected: settings.format.name() });
         }
         Ok(match settings.format {
             SchemaFormat::Avro => Box::new(avro::Avro::parse(schema, settings)?),

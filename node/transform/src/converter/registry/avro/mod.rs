@@ -14,7 +14,7 @@ use self::{
     encode::Encoder,
     schema::{Kind, Types},
 };
-use super::{Format, RegisteredSchema, Settings, misfit::Misfit};
+use super::{Format, RegisteredSchema, Settings, UnusableSchema, misfit::Misfit};
 use crate::{
     data::{Schema, Value},
     record::Data,
@@ -29,10 +29,12 @@ pub(super) struct Avro {
 }
 
 impl Avro {
-    pub(super) fn parse(schema: &RegisteredSchema, settings: Settings) -> Result<Self, String> {
+    pub(super) fn parse(schema: &RegisteredSchema, settings: Settings) -> Result<Self, UnusableSchema> {
         let mut types = Types::default();
         for (name, text) in &schema.references {
-            types.add(text).map_err(|why| format!("reference {name}: {why}"))?;
+            types
+                .add(text)
+                .map_err(|cause| UnusableSchema::InReference { name: name.clone(), cause: Box::new(cause) })?;
         }
         let root = types.add(&schema.text)?;
         Ok(Self { connect: connect::schema(&types, root, &settings), types, root, settings })

@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, ops::Index, sync::Arc};
 
 use serde_json::Value as Json;
 
-use super::super::scalars::{NS_PER_DAY, NS_PER_MS, TimeKind};
+use super::super::{
+    UnusableSchema,
+    scalars::{NS_PER_DAY, NS_PER_MS, TimeKind},
+};
 use crate::{
     data::{Type, Value},
     json::{Numbers, Reader},
@@ -72,8 +75,8 @@ impl Index<usize> for Types {
 
 impl Types {
     /// Adds the types of a schema, and returns the outermost.
-    pub(super) fn add(&mut self, text: &str) -> Result<usize, String> {
-        self.parse(&serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?, "")
+    pub(super) fn add(&mut self, text: &str) -> Result<usize, UnusableSchema> {
+        self.parse(&serde_json::from_str(text).map_err(UnusableSchema::NotJson)?, "")
     }
 
     pub(super) fn is_null(&self, index: usize) -> bool {
@@ -101,7 +104,7 @@ impl Types {
     }
 
     /// The JSON parser limits the depth of this recursion.
-    fn parse(&mut self, json: &Json, namespace: &str) -> Result<usize, String> {
+    fn parse(&mut self, json: &Json, namespace: &str) -> Result<usize, UnusableSchema> {
         let name = match (json, &json["type"]) {
             (Json::String(name), _) | (_, Json::String(name)) => name.as_str(),
             (Json::Array(branches), _) => {
@@ -109,7 +112,7 @@ impl Types {
                 return Ok(self.push(Kind::Union(branches), "union", json));
             }
             (_, inner @ (Json::Object(_) | Json::Array(_))) => return self.parse(inner, namespace),
-            _ => return Err("a type is missing".to_owned()),
+            _ => return Err(UnusableSchema::MissingType),
         };
         let kind = match name {
             "null" => Kind::Null,
@@ -125,16 +128,16 @@ impl Types {
             "record" | "error" | "enum" | "fixed" if json.is_object() => return self.define(name, json, namespace),
             _ => {
                 let known = self.named.get(&*full_name(name, namespace)).or_else(|| self.named.get(name));
-                return known.copied().ok_or_else(|| format!("the type {name} is not defined"));
+                return known.copied().ok_or_else(|| UnusableSchema::UndefinedType(name.to_owned()));
             }
         };
         Ok(self.push(kind, name, json))
     }
 
-    fn define(&mut self, kind: &str, json: &Json, enclosing: &str) -> Result<usize, String> {
-        let name = json["name"].as_str().ok_or_else(|| format!("a {kind} has no name"))?;
+    fn define(&mut self, kind: &str, json: &Json, enclosing: &str) -> Result<usize, UnusableSchema> {
+        let name = json["name"].as_str().ok_or_else(|| UnusableSchema::incomplete(format!("a {kind}"), "name"))?;
         let name = full_name(name, json["namespace"].as_str().unwrap_or(enclosing));
-        let lacks = |what: &str| format!("{name} has no {what}");
+        let lacks = |part: &str| UnusableSchema::incomplete(&name, part);
         // Named first, so that its fields can refer to it.
         let index = self.push(Kind::Null, &name, json);
         self.named.insert(name.as_str().into(), index);

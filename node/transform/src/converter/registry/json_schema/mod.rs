@@ -9,7 +9,7 @@ use jsonschema::{Retrieve, Uri, Validator};
 use serde_json::Value as Json;
 
 pub(super) use self::derive::derive;
-use super::{Format, RegisteredSchema, Settings, misfit::Misfit, parse_json};
+use super::{Format, RegisteredSchema, Settings, UnusableSchema, misfit::Misfit, parse_json};
 use crate::{
     converter::{json::to_json, typed::Typing},
     data::{Schema, Type, Value},
@@ -44,18 +44,19 @@ impl Retrieve for References {
 }
 
 impl JsonSchema {
-    pub(super) fn parse(schema: &RegisteredSchema, settings: Settings) -> Result<Self, String> {
-        let parse = |text: &str| serde_json::from_str::<Json>(text).map_err(|error| format!("it is not JSON: {error}"));
+    pub(super) fn parse(schema: &RegisteredSchema, settings: Settings) -> Result<Self, UnusableSchema> {
+        let parse = |text: &str| serde_json::from_str::<Json>(text).map_err(UnusableSchema::NotJson);
         let references = schema.references.iter().map(|(name, text)| Ok((name.clone(), parse(text)?)));
         let root = parse(&schema.text)?;
-        let references = References(references.collect::<Result<_, String>>()?);
+        let references = References(references.collect::<Result<_, UnusableSchema>>()?);
         let connect = connect::schema(&root, &references);
         let mut options = jsonschema::options().with_retriever(references);
         if root.get("$schema").is_none() {
             options = options.with_draft(jsonschema::Draft::Draft7);
         }
         let validator = settings.validates.unwrap_or(settings.has_given_schema()).then(|| options.build(&root));
-        Ok(Self { validator: validator.transpose().map_err(|error| error.to_string())?, connect, settings })
+        let validator = validator.transpose().map_err(|error| UnusableSchema::NotCompiled(error.to_string()))?;
+        Ok(Self { validator, connect, settings })
     }
 
     fn validate(&self, json: &[u8]) -> Result<(), Misfit> {

@@ -8,7 +8,10 @@ use protox::{
     file::{File, FileResolver, GoogleFileResolver},
 };
 
-use super::{super::RegisteredSchema, built_in};
+use super::{
+    super::{RegisteredSchema, UnusableSchema},
+    built_in,
+};
 use crate::json::from_base64;
 
 const ROOT: &str = "registered-schema.proto";
@@ -37,15 +40,16 @@ fn renamed(mut descriptor: Vec<u8>, name: &str) -> Vec<u8> {
     descriptor
 }
 
-pub(super) fn compile(schema: &RegisteredSchema) -> Result<FileDescriptor, String> {
+pub(super) fn compile(schema: &RegisteredSchema) -> Result<FileDescriptor, UnusableSchema> {
     let given = schema.references.iter().cloned().chain([(ROOT.to_owned(), schema.text.clone())]);
     let files = Files(built_in::files().chain(given).collect());
     if files.0.values().any(|text| nesting(text) > NESTING_MAX) {
-        return Err(format!("it is nested more than {NESTING_MAX} levels"));
+        return Err(UnusableSchema::TooDeep { levels_max: NESTING_MAX });
     }
     let mut compiler = Compiler::with_file_resolver(files);
-    let pool = compiler.open_file(ROOT).map_err(|error| error.to_string())?.descriptor_pool();
-    pool.get_file_by_name(ROOT).ok_or_else(|| "it cannot be compiled".to_owned())
+    let pool =
+        compiler.open_file(ROOT).map_err(|error| UnusableSchema::NotCompiled(error.to_string()))?.descriptor_pool();
+    pool.get_file_by_name(ROOT).ok_or_else(|| UnusableSchema::NotCompiled("it cannot be compiled".to_owned()))
 }
 
 /// Returns the greatest number of brackets that are open at once, outside comments and strings.

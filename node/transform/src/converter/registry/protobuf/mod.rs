@@ -14,7 +14,7 @@ use prost_reflect::{DynamicMessage, FileDescriptor, Kind, MessageDescriptor};
 
 pub(super) use self::derive::derive;
 use self::known::Known;
-use super::{Format, RegisteredSchema, Settings, misfit::Misfit, varint};
+use super::{Format, RegisteredSchema, Settings, UnusableSchema, misfit::Misfit, varint};
 use crate::{data::Schema, record::Data};
 
 pub(super) struct Protobuf {
@@ -27,15 +27,15 @@ pub(super) struct Protobuf {
 }
 
 impl Protobuf {
-    pub(super) fn parse(schema: &RegisteredSchema, settings: Settings) -> Result<Self, String> {
+    pub(super) fn parse(schema: &RegisteredSchema, settings: Settings) -> Result<Self, UnusableSchema> {
         let file = files::compile(schema)?;
         let pool = file.parent_pool().clone();
         let mut own = pool.all_messages().filter(|message| message.parent_file() == file);
         let message = match &settings.message {
-            Some(name) => {
-                own.find(|it| it.full_name() == name || it.name() == name).ok_or(format!("it has no message {name}"))?
-            }
-            None => file.messages().next().ok_or("it has no message")?,
+            Some(name) => own
+                .find(|it| it.full_name() == name || it.name() == name)
+                .ok_or_else(|| UnusableSchema::incomplete("it", format!("message {name}")))?,
+            None => file.messages().next().ok_or_else(|| UnusableSchema::incomplete("it", "message"))?,
         };
         let indexes = indexes(&message);
         let mut position = Vec::new();
