@@ -16,7 +16,17 @@ use super::secret_file::{self, FILE_BYTES_MAX};
 
 /// A shorter secret of the node is recognised only as a whole value, because other values may contain it by chance.
 const EMBEDDED_BYTES_MIN: usize = 8;
-const USED_BY_THE_NODE: &str = "holds a secret that the node itself uses; give the connector a secret of its own";
+
+/// Why a connector may not read a secret. The text is the rest of a sentence that begins with the reference.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AccessDenied {
+    #[error("is in the node's data directory, which no connector may read")]
+    InDataDirectory,
+    #[error("is limited by secrets.scopes to the connectors {}", connectors.join(", "))]
+    OutOfScope { connectors: Vec<String> },
+    #[error("holds a secret that the node itself uses; give the connector a secret of its own")]
+    UsedByTheNode,
+}
 
 /// The secrets that the node itself uses.
 #[derive(Debug, Clone, Default)]
@@ -137,18 +147,18 @@ impl SecretAccess {
         Self { rules: Arc::clone(&self.rules), connector: Some(name.into()) }
     }
 
-    pub(super) fn check_variable(&self, name: &str) -> Result<(), String> {
+    pub(super) fn check_variable(&self, name: &str) -> Result<(), AccessDenied> {
         let covers = |scope: &&SecretScope| matches!(&scope.secrets, ScopedSecrets::Variables(it) if it.matches(name));
         self.check_scopes(&self.rules.scopes.iter().filter(covers).collect::<Vec<_>>())
     }
 
     /// `real` has no symbolic links.
-    pub(super) async fn check_path(&self, real: &Path) -> Result<(), String> {
+    pub(super) async fn check_path(&self, real: &Path) -> Result<(), AccessDenied> {
         let is_below = async |root: &Path| canonicalize(root).await.is_ok_and(|root| real.starts_with(root));
         if let Some(data_dir) = &self.rules.data_dir
             && is_below(data_dir).await
         {
-            return Err("is in the node's data directory, which no connector may read".to_owned());
+            return Err(AccessDenied::InDataDirectory);
         }
         let mut covering = Vec::new();
         for scope in &self.rules.scopes {
@@ -161,21 +171,21 @@ impl SecretAccess {
         self.check_scopes(&covering)
     }
 
-    fn check_scopes(&self, covering: &[&SecretScope]) -> Result<(), String> {
+    fn check_scopes(&self, covering: &[&SecretScope]) -> Result<(), AccessDenied> {
         let admits = |scope: &&SecretScope| self.connector.as_ref().is_some_and(|name| scope.connectors.matches(name));
         if covering.is_empty() || covering.iter().any(admits) {
             return Ok(());
         }
-        let names: Vec<&str> = covering.iter().map(|scope| scope.connectors.as_str()).collect();
-        Err(format!("is limited by secrets.scopes to the connectors {}", names.join(", ")))
+        let connectors = covering.iter().map(|scope| scope.connectors.as_str().to_owned()).collect();
+        Err(AccessDenied::OutOfScope { connectors })
     }
 
     /// Checks a value that has been read. `properties_file` is the content of the file if the value is one key of it.
-    pub(super) async fn check_value(&self, value: &[u8], properties_file: Option<&[u8]>) -> Result<(), String> {
+    pub(super) async fn check_value(&self, value: &[u8], properties_file: Option<&[u8]>) -> Result<(), AccessDenied> {
         let mut contents = self.rules.at_startup.clone();
         self.rules.own.read_into(&mut contents).await;
         if contents.is_revealed_by(value) || properties_file.is_some_and(|file| contents.is_wholly_secret(file)) {
-            return Err(USED_BY_THE_NODE.to_owned());
+            return Err(AccessDenied::UsedByTheNode);
         }
         Ok(())
     }

@@ -18,7 +18,7 @@ use twinfeed_runtime::cause;
 use super::{
     error::Error,
     redactor::Redactor,
-    secret_access::SecretAccess,
+    secret_access::{AccessDenied, SecretAccess},
     secret_file::{self, TEXT_BYTES_MAX},
 };
 
@@ -67,15 +67,17 @@ pub struct UnreadableSecret(String);
 /// Why a secret was not read, as the rest of a sentence that begins with its reference.
 enum Refusal {
     /// The connector may not read it.
-    Forbidden(String),
+    Forbidden(AccessDenied),
     /// It cannot be read on this node. Another node may have it, or it may be provided later.
     Unavailable(String),
 }
 
 impl Refusal {
     fn of(self, reference: &str) -> String {
-        let (Self::Forbidden(why) | Self::Unavailable(why)) = self;
-        format!("{reference} {why}")
+        match self {
+            Self::Forbidden(why) => format!("{reference} {why}"),
+            Self::Unavailable(why) => format!("{reference} {why}"),
+        }
     }
 }
 
@@ -199,7 +201,7 @@ impl SecretReader<'_> {
             return Err(outside(""));
         }
         self.access.check_path(&real).await.map_err(Refusal::Forbidden)?;
-        secret_file::read(&real, bytes_max).await.map_err(Refusal::Unavailable)
+        secret_file::read(&real, bytes_max).await.map_err(|why| unavailable(why.to_string()))
     }
 }
 

@@ -71,7 +71,8 @@ impl TlsConfigs {
             None => Vec::new(),
             Some(path) => certificates(&pem).map_err(|why| unusable(path, why))?,
         };
-        let verifier = ServerVerifier::new(further).map_err(|why| unusable(ca_file.unwrap_or_default(), why))?;
+        let verifier =
+            ServerVerifier::new(further).map_err(|why| unusable(ca_file.unwrap_or_default(), why.to_string()))?;
         let config =
             config(verifier, client_pem).map_err(|why| Error::Unusable(format!("twinfeed.tls.client.pem: {why}")))?;
         let mut configs = self.0.lock().expect("no panic while the configurations are locked");

@@ -22,11 +22,16 @@ pub(super) struct ServerVerifier {
     of_file: Vec<CertificateDer<'static>>,
 }
 
+/// A certificate that cannot serve as a CA. The text is the rest of a sentence that begins with the file.
+#[derive(Debug, thiserror::Error)]
+#[error("holds an unusable certificate: {0}")]
+pub(super) struct UnusableCertificate(Error);
+
 impl ServerVerifier {
-    pub(super) fn new(of_file: Vec<CertificateDer<'static>>) -> Result<Self, String> {
+    pub(super) fn new(of_file: Vec<CertificateDer<'static>>) -> Result<Self, UnusableCertificate> {
         let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
         for certificate in &of_file {
-            roots.add(certificate.clone()).map_err(|error| format!("holds an unusable certificate: {error}"))?;
+            roots.add(certificate.clone()).map_err(UnusableCertificate)?;
         }
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
