@@ -45,16 +45,43 @@ pub enum Piece {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Template(pub Vec<Piece>);
 
+/// An invalid reference in a template. The error gives its position, but none of the text around it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the reference at character {position} {problem}")]
+#[non_exhaustive]
+pub struct TemplateError {
+    /// Counted in characters, from 1.
+    position: usize,
+    problem: ReferenceError,
+}
+
+/// What is wrong with a reference. The text is the rest of a sentence that begins with the reference.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+enum ReferenceError {
+    #[error("is not closed")]
+    NotClosed,
+    #[error("needs a JSON pointer, such as /a/b")]
+    Pointer,
+    #[error("must be ${{time:s}}, ms, us, ns or iso, with an optional offset such as ${{time:ms+5000}}")]
+    Time,
+    #[error("must be ${{counter:next}}")]
+    Counter,
+    #[error("must be ${{cursor:value}}")]
+    Cursor,
+    #[error("needs the name of a variable: letters, digits, _ and -")]
+    VariableName,
+}
+
 impl Template {
-    /// Parses a template. An error gives the position of the reference, but none of the text around it.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    /// Parses a template.
+    pub fn parse(text: &str) -> Result<Self, TemplateError> {
         let mut pieces = Vec::new();
         let mut from = 0;
         for span in computed_spans(text) {
-            let reference = text[span.start + 2..span.end].strip_suffix('}').ok_or("is not closed".to_owned());
-            let reference = reference.and_then(Reference::parse).map_err(|why| {
-                format!("the reference at character {} {why}", text[..span.start].chars().count() + 1)
-            })?;
+            let reference = text[span.start + 2..span.end].strip_suffix('}').ok_or(ReferenceError::NotClosed);
+            let reference = reference
+                .and_then(Reference::parse)
+                .map_err(|problem| TemplateError { position: text[..span.start].chars().count() + 1, problem })?;
             pieces.extend((from < span.start).then(|| Piece::Text(Secret::new(&text[from..span.start]))));
             pieces.push(Piece::Value(reference));
             from = span.end;
@@ -64,7 +91,7 @@ impl Template {
     }
 
     /// Parses the texts of a reply, whose placeholders become references.
-    pub fn of_reply(reply: &ReplyTemplate) -> Result<Self, String> {
+    pub fn of_reply(reply: &ReplyTemplate) -> Result<Self, TemplateError> {
         let mut pieces = Vec::new();
         for (text, placeholder) in reply.pieces() {
             pieces.extend(Self::parse(text.expose())?.0);
@@ -90,21 +117,19 @@ impl Template {
 }
 
 impl Reference {
-    fn parse(inside: &str) -> Result<Self, String> {
-        let pointer = |text| Pointer::parse(text).map_err(|_| "needs a JSON pointer, such as /a/b".to_owned());
+    fn parse(inside: &str) -> Result<Self, ReferenceError> {
+        let pointer = |text| Pointer::parse(text).map_err(|_| ReferenceError::Pointer);
         match inside.split_once(':').unwrap_or_default() {
-            ("time", format) => Self::time(format).ok_or_else(|| {
-                "must be ${time:s}, ms, us, ns or iso, with an optional offset such as ${time:ms+5000}".to_owned()
-            }),
+            ("time", format) => Self::time(format).ok_or(ReferenceError::Time),
             ("counter", "next") => Ok(Self::Counter),
-            ("counter", _) => Err("must be ${counter:next}".into()),
+            ("counter", _) => Err(ReferenceError::Counter),
             ("cursor", "value") => Ok(Self::Cursor),
-            ("cursor", _) => Err("must be ${cursor:value}".into()),
+            ("cursor", _) => Err(ReferenceError::Cursor),
             ("greeting", member) => pointer(member).map(Self::Greeting),
             (_, rest) => {
                 let (name, member) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
                 if !is_variable_name(name) {
-                    return Err("needs the name of a variable: letters, digits, _ and -".into());
+                    return Err(ReferenceError::VariableName);
                 }
                 let member = Some(member).filter(|member| !member.is_empty()).map(pointer).transpose()?;
                 Ok(Self::Variable { name: name.to_owned(), member })
@@ -172,7 +197,7 @@ mod tests {
             ("${greeting:canary}", "needs a JSON pointer"),
             ("ab${var:canary", "character 3 is not closed"),
         ] {
-            let refusal = Template::parse(text).expect_err(text);
+            let refusal = Template::parse(text).expect_err(text).to_string();
             assert!(refusal.contains(why) && !refusal.contains("canary"), "{refusal}");
         }
     }

@@ -2,7 +2,7 @@
 //! message to tungstenite as a binary one, and `decoding` inflates it here. Twinfeed's own messages are not compressed,
 //! which the extension allows, so the parameters for the client have no effect.
 
-use flate2::{Decompress, FlushDecompress, Status};
+use flate2::{Decompress, DecompressError, FlushDecompress, Status};
 use twinfeed_net::error::printable;
 
 pub(super) const HEADER: &str = "Sec-WebSocket-Extensions";
@@ -15,8 +15,28 @@ const WINDOW_BYTES: usize = 32 << 10;
 /// Each final block costs a copy of the window.
 const FINAL_BLOCKS_MAX: usize = 1_000;
 
+/// An extension that the server should not have selected. The names are safe to print.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SelectionError {
+    #[error("the server selected the extension {name}, which was not offered; {remedy}")]
+    NotOffered { name: String, remedy: &'static str },
+    #[error("the server selected {NAME} with the unknown parameter {0}")]
+    UnknownParameter(String),
+}
+
+/// Why a message cannot be inflated.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InflateError {
+    #[error(transparent)]
+    Corrupt(#[from] DecompressError),
+    #[error("the data is incomplete")]
+    Incomplete,
+    #[error("it has {FINAL_BLOCKS_MAX} final blocks or more")]
+    TooManyFinalBlocks,
+}
+
 /// Checks the extensions that the server has selected.
-pub(super) fn check_selection(selected: &[String], is_offered: bool) -> Result<(), String> {
+pub(super) fn check_selection(selected: &[String], is_offered: bool) -> Result<(), SelectionError> {
     for (position, extension) in selected.iter().enumerate() {
         let mut parts =
             extension.split(';').map(|part| part.split('=').next().unwrap_or_default().trim().to_ascii_lowercase());
@@ -26,17 +46,14 @@ pub(super) fn check_selection(selected: &[String], is_offered: bool) -> Result<(
                 true => "disable it on the server, or set twinfeed.websocket.permessage.deflate=true",
                 false => "disable it on the server for clients that do not offer it",
             };
-            return Err(format!(
-                "the server selected the extension {}, which was not offered; {remedy}",
-                printable(&name, 60)
-            ));
+            return Err(SelectionError::NotOffered { name: printable(&name, 60), remedy });
         }
         let is_known = |parameter: &String| {
             let setting = parameter.strip_prefix("server_").or_else(|| parameter.strip_prefix("client_"));
             matches!(setting, Some("no_context_takeover" | "max_window_bits"))
         };
         if let Some(unknown) = parts.find(|parameter| !is_known(parameter)) {
-            return Err(format!("the server selected {NAME} with the unknown parameter {}", printable(&unknown, 60)));
+            return Err(SelectionError::UnknownParameter(printable(&unknown, 60)));
         }
     }
     Ok(())
@@ -55,7 +72,7 @@ impl Inflater {
     }
 
     /// Returns the message, or its start if that already exceeds `bytes_max`.
-    pub(super) fn inflate(&mut self, mut message: &[u8], bytes_max: usize) -> Result<Vec<u8>, String> {
+    pub(super) fn inflate(&mut self, mut message: &[u8], bytes_max: usize) -> Result<Vec<u8>, InflateError> {
         let mut output = Vec::new();
         for _ in 0..FINAL_BLOCKS_MAX {
             // A message that ends with a final block has had no trailer removed.
@@ -70,13 +87,13 @@ impl Inflater {
                 return Ok(output);
             }
             self.zlib.reset(false);
-            self.zlib.set_dictionary(window_of(&self.history)).map_err(|why| why.to_string())?;
+            self.zlib.set_dictionary(window_of(&self.history))?;
         }
-        Err(format!("it has {FINAL_BLOCKS_MAX} final blocks or more"))
+        Err(InflateError::TooManyFinalBlocks)
     }
 
     /// Reads up to the end of the input or of a final block, and returns whether it was the latter.
-    fn read_blocks(&mut self, input: &mut &[u8], output: &mut Vec<u8>, bytes_max: usize) -> Result<bool, String> {
+    fn read_blocks(&mut self, input: &mut &[u8], output: &mut Vec<u8>, bytes_max: usize) -> Result<bool, InflateError> {
         // Output may be pending when the input is used up, as long as the buffer was filled.
         while (!input.is_empty() || output.len() == output.capacity()) && output.len() <= bytes_max {
             if output.len() == output.capacity() {
@@ -85,14 +102,13 @@ impl Inflater {
             }
             let read = self.zlib.total_in();
             let written = output.len();
-            let status =
-                self.zlib.decompress_vec(input, output, FlushDecompress::Sync).map_err(|why| why.to_string())?;
+            let status = self.zlib.decompress_vec(input, output, FlushDecompress::Sync)?;
             *input = &input[(self.zlib.total_in() - read) as usize..];
             if status == Status::StreamEnd {
                 return Ok(true);
             }
             if !input.is_empty() && (self.zlib.total_in(), output.len()) == (read, written) {
-                return Err("the data is incomplete".into());
+                return Err(InflateError::Incomplete);
             }
         }
         Ok(false)

@@ -28,7 +28,7 @@ impl OutgoingMessages {
         values.sent.note_messages(&literal);
         let ping = values.template(&spec.keep_alive.ping.clone().unwrap_or_default(), secrets).await?;
         let reply = spec.keep_alive.reply.as_ref().map(|(_, reply)| Template::of_reply(reply));
-        let mut reply = reply.transpose().map_err(Error::Unusable)?.unwrap_or_default();
+        let mut reply = reply.transpose().map_err(|error| Error::Unusable(error.to_string()))?.unwrap_or_default();
         values.resolve_secrets(&mut reply, secrets).await?;
         Ok(Self { subscription, ping, reply, encoding: spec.rules.outgoing })
     }

@@ -13,6 +13,15 @@ use twinfeed_model::{
     spec::{Hash, JwtAlgorithm},
 };
 
+/// Why a token cannot be signed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum JwtError {
+    #[error("the {part} is not a JSON object")]
+    NotAnObject { part: &'static str },
+    #[error("the key is not an unencrypted private key for {}", algorithm.name())]
+    UnusableKey { algorithm: JwtAlgorithm },
+}
+
 /// Returns the HMAC of `message`, or its plain hash if there is no key.
 pub(super) fn digest(hash: Hash, key: Option<&[u8]>, message: &[u8]) -> Vec<u8> {
     let algorithm = match hash {
@@ -28,17 +37,15 @@ pub(super) fn digest(hash: Hash, key: Option<&[u8]>, message: &[u8]) -> Vec<u8> 
 }
 
 /// Returns a signed token. `header` and `claims` are JSON objects; `alg` and a default `typ` are added to the header.
-pub(super) fn jwt(algorithm: JwtAlgorithm, key: &[u8], header: &[u8], claims: &[u8]) -> Result<Vec<u8>, String> {
-    let object =
-        |text, what| serde_json::from_slice::<Map<_, _>>(text).map_err(|_| format!("the {what} is not a JSON object"));
+pub(super) fn jwt(algorithm: JwtAlgorithm, key: &[u8], header: &[u8], claims: &[u8]) -> Result<Vec<u8>, JwtError> {
+    let object = |text, part| serde_json::from_slice::<Map<_, _>>(text).map_err(|_| JwtError::NotAnObject { part });
     let mut header = object(header, "header")?;
     object(claims, "set of claims")?;
     header.insert("alg".into(), algorithm.name().into());
     header.entry("typ").or_insert("JWT".into());
     let encode = |bytes: &[u8]| Encoding::Base64Url.encode(bytes);
     let signed = [encode(Value::Object(header).to_string().as_bytes()), encode(claims)].join(&b'.');
-    let signature = sign(algorithm, key, &signed)
-        .ok_or_else(|| format!("the key is not an unencrypted private key for {}", algorithm.name()))?;
+    let signature = sign(algorithm, key, &signed).ok_or(JwtError::UnusableKey { algorithm })?;
     Ok([signed, encode(&signature)].join(&b'.'))
 }
 

@@ -80,7 +80,8 @@ impl UpgradeRequest {
                     .into(),
             );
         }
-        deflate::check_selection(&answer.elements(deflate::HEADER_LOWER_CASE), self.offers_deflate)?;
+        deflate::check_selection(&answer.elements(deflate::HEADER_LOWER_CASE), self.offers_deflate)
+            .map_err(|error| error.to_string())?;
         match answer.elements("sec-websocket-protocol").as_slice() {
             [] => Ok(()),
             [chosen] if self.protocols.contains(chosen) => Ok(()),

@@ -45,7 +45,7 @@ impl Values {
 
     /// Parses a configured text and resolves its secrets.
     pub(super) async fn template(&mut self, text: &Secret, secrets: SecretReader<'_>) -> Result<Template, Error> {
-        let mut template = Template::parse(text.expose()).map_err(Error::Unusable)?;
+        let mut template = Template::parse(text.expose()).map_err(|error| Error::Unusable(error.to_string()))?;
         self.resolve_secrets(&mut template, secrets).await?;
         Ok(template)
     }
@@ -117,7 +117,7 @@ impl Moment<'_> {
         place: Place,
         secrets: SecretReader<'_>,
     ) -> Result<String, Error> {
-        let mut template = Template::parse(text.expose()).map_err(Error::Unusable)?;
+        let mut template = Template::parse(text.expose()).map_err(|error| Error::Unusable(error.to_string()))?;
         resolve_secrets(&mut template, secrets, self.sent).await?;
         self.text(&template, place)
     }
@@ -183,7 +183,7 @@ impl Moment<'_> {
             Variable::Jwt { key, algorithm, header, claims } => {
                 let header = self.bytes(header, Place::Message)?;
                 let claims = self.bytes(claims, Place::Message)?;
-                signing::jwt(*algorithm, &self.key(key)?, &header, &claims)?
+                signing::jwt(*algorithm, &self.key(key)?, &header, &claims).map_err(|error| error.to_string())?
             }
         };
         self.computed.insert(&named.name, value.clone());

@@ -51,7 +51,7 @@ impl ConfigReader<'_> {
     pub(super) fn check_templates(&mut self, variables: &[NamedVariable]) {
         let config = self.config;
         for (key, value) in config.iter().filter(|(key, _)| is_template(key)) {
-            let problem = Template::parse(value).and_then(|template| {
+            let problem = Template::parse(value).map_err(|error| error.to_string()).and_then(|template| {
                 template.references().try_for_each(|reference| self.check_reference(key, reference, variables))?;
                 let is_in_upgrade = stream_key(key).is_some_and(|key| key.references == References::UpgradeTemplate);
                 if is_in_upgrade && needs_greeting(&template, variables) {
