@@ -64,7 +64,8 @@ impl Source for JdbcSource {
 
     fn check_offset(&self, partition: &JsonObject, offset: Option<&JsonObject>) -> Result<(), String> {
         // What an earlier configuration has stored may always be removed.
-        offset.map_or(Ok(()), |offset| offset::check(&self.0, partition, offset))
+        let Some(offset) = offset else { return Ok(()) };
+        offset::check(&self.0, partition, offset).map_err(|error| error.to_string())
     }
 
     async fn open(&self, context: &TaskContext, offsets: &[SourceOffset]) -> Result<Box<dyn SourceTask>, TaskError> {

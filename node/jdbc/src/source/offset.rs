@@ -3,7 +3,12 @@
 use serde_json::Value;
 use twinfeed_connectors::JsonObject;
 
-use super::{bulk, config::Config, selection::Table, time::SECOND};
+use super::{
+    bulk,
+    config::Config,
+    selection::{PartitionNameError, Table},
+    time::SECOND,
+};
 
 const ID: &str = "incrementing";
 const MILLIS: &str = "timestamp";
@@ -98,8 +103,27 @@ fn object(members: &[(&str, &str)]) -> JsonObject {
     members.iter().map(|(name, value)| ((*name).to_owned(), (*value).into())).collect()
 }
 
+/// Why an operator may not set an offset.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RefusedOffset {
+    #[error(r#"the partition must be {{"query":"query"}}"#)]
+    NotQueryPartition,
+    #[error(r#"the partition must have the form {{"protocol":"1","table":"schema.name"}}"#)]
+    NotTablePartition,
+    #[error(transparent)]
+    TableName(#[from] PartitionNameError),
+    #[error("bulk mode keeps no position within a table, only the schedule of its polls")]
+    BulkMode,
+    #[error("{0} is not a member of an offset; use {ID}, {MILLIS} and {NANOS}")]
+    UnknownMember(String),
+    #[error("an offset in this mode needs {0}")]
+    MissingMember(&'static str),
+    #[error(transparent)]
+    Invalid(#[from] OffsetError),
+}
+
 /// Checks an offset that an operator wants to set.
-pub(super) fn check(config: &Config, partition: &JsonObject, json: &JsonObject) -> Result<(), String> {
+pub(super) fn check(config: &Config, partition: &JsonObject, json: &JsonObject) -> Result<(), RefusedOffset> {
     if config.mode.is_bulk() && bulk::is_partition(partition) {
         return Ok(());
     }
@@ -107,21 +131,21 @@ pub(super) fn check(config: &Config, partition: &JsonObject, json: &JsonObject) 
     let forms = [object(&[("protocol", "1"), ("table", name)]), object(&[("table", name)])];
     if config.query.is_some() {
         if !partitions(config, None).contains(partition) {
-            return Err(r#"the partition must be {"query":"query"}"#.to_owned());
+            return Err(RefusedOffset::NotQueryPartition);
         }
     } else if name.is_empty() || !forms.contains(partition) {
-        return Err(r#"the partition must have the form {"protocol":"1","table":"schema.name"}"#.to_owned());
+        return Err(RefusedOffset::NotTablePartition);
     } else {
         config.selection.check_partition_name(name, *partition == forms[0], config.settings.dialect)?;
     }
     if config.mode.is_bulk() {
-        return Err("bulk mode keeps no position within a table, only the schedule of its polls".to_owned());
+        return Err(RefusedOffset::BulkMode);
     }
     let is_known = |name: &str| [ID, MILLIS, NANOS, GAP].contains(&name) || TIE.contains(&name);
     if let Some(unknown) = json.keys().find(|name| !is_known(name)) {
-        return Err(format!("{unknown} is not a member of an offset; use {ID}, {MILLIS} and {NANOS}"));
+        return Err(RefusedOffset::UnknownMember(unknown.clone()));
     }
-    let offset = Offset::parse(json).map_err(|error| error.to_string())?;
+    let offset = Offset::parse(json)?;
     let (needed, value) = if config.mode.has_time { (MILLIS, offset.time) } else { (ID, offset.id) };
-    value.map(drop).ok_or(format!("an offset in this mode needs {needed}"))
+    value.map(drop).ok_or(RefusedOffset::MissingMember(needed))
 }

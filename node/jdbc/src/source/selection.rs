@@ -9,6 +9,15 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::keys;
 use crate::connection::{Dialect, Settings, TableType};
 
+/// Why no task would look up the name in a source partition.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PartitionNameError {
+    #[error("the table must be qualified with its schema or database, as in public.{0}")]
+    Unqualified(String),
+    #[error("table {0} is not in table.whitelist")]
+    NotSelected(String),
+}
+
 /// A table or view in the database's catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Table {
@@ -128,13 +137,18 @@ impl Selection {
     }
 
     /// Refuses a name in a source partition that no task would look up. Only the older form of partition has a bare name.
-    pub(super) fn check_partition_name(&self, name: &str, is_current: bool, dialect: Dialect) -> Result<(), String> {
+    pub(super) fn check_partition_name(
+        &self,
+        name: &str,
+        is_current: bool,
+        dialect: Dialect,
+    ) -> Result<(), PartitionNameError> {
         if is_current && self.is_qualifying && dialect != Dialect::Sqlite && !name.contains('.') {
-            return Err(format!("the table must be qualified with its schema or database, as in public.{name}"));
+            return Err(PartitionNameError::Unqualified(name.to_owned()));
         }
         let ending = |name: &str| name.rsplit('.').next().unwrap_or_default().replace(['"', '`'], "");
         if self.is_fixed() && !self.whitelist.iter().any(|entry| ending(entry) == ending(name)) {
-            return Err(format!("table {name} is not in table.whitelist"));
+            return Err(PartitionNameError::NotSelected(name.to_owned()));
         }
         Ok(())
     }

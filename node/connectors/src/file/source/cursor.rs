@@ -36,12 +36,21 @@ pub(super) struct Cursor {
     seen_inodes: String,
 }
 
+/// Why an offset is not a [`Cursor`].
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CursorError {
+    #[error("the offset needs \"position\", a whole number of bytes that is not negative")]
+    NoPosition,
+    #[error(transparent)]
+    Malformed(#[from] serde_json::Error),
+}
+
 impl Cursor {
-    pub(super) fn parse(offset: &JsonObject) -> Result<Self, String> {
+    pub(super) fn parse(offset: &JsonObject) -> Result<Self, CursorError> {
         if offset.get("position").and_then(Value::as_i64).is_none_or(i64::is_negative) {
-            return Err("the offset needs \"position\", a whole number of bytes that is not negative".to_owned());
+            return Err(CursorError::NoPosition);
         }
-        let mut cursor: Self = serde_json::from_value(offset.clone().into()).map_err(|error| error.to_string())?;
+        let mut cursor: Self = serde_json::from_value(offset.clone().into())?;
         // An operator changed the position and kept the rest, which describes the old position.
         if cursor.fingerprint.as_ref().is_some_and(|it| !it.starts_with(&format!("{}:", cursor.position))) {
             cursor.fingerprint = None;

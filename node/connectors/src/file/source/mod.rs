@@ -101,7 +101,7 @@ impl Source for FileSource {
         if *partition != self.partition() {
             return Err(format!("the partition must be {}", serde_json::Value::Object(self.partition())));
         }
-        Cursor::parse(offset).map(drop)
+        Cursor::parse(offset).map(drop).map_err(|error| error.to_string())
     }
 
     async fn open(&self, context: &TaskContext, offsets: &[SourceOffset]) -> Result<Box<dyn SourceTask>, TaskError> {
