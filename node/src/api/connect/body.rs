@@ -57,7 +57,7 @@ pub(super) async fn read(headers: &HeaderMap, body: Body, bytes_max: usize) -> R
     let bytes = to_bytes(body, bytes_max).await.map_err(|_| {
         RestError::new(StatusCode::PAYLOAD_TOO_LARGE, format!("the request body exceeds {bytes_max} bytes"))
     })?;
-    let text = encoding::decode(&bytes).map_err(|why| invalid_body(&why))?;
+    let text = encoding::decode(&bytes).map_err(|why| invalid_body(&why.to_string()))?;
     if text.contains("apiVersion") && is_kubernetes_resource(&text) {
         return Err(invalid_body("it is a Kubernetes resource, which this API does not take; use wsctl apply -f FILE"));
     }
