@@ -7,11 +7,11 @@ use super::{
     changes::{self, KeyChange, check_request_id, revision_of},
     effect::{self, Effect, UpdatePlan},
     error::CONFIG_FIELD,
-    restart::{self, Restart},
     tasks,
     validation::{Validated, check_size},
 };
 use crate::{
+    health::restart::{self, Restart},
     health::{ClusterSnapshot, Condition, ConnectorState},
     model::{
         command::{Command, request_digest},

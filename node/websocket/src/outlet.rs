@@ -27,10 +27,6 @@ const LOG_TARGET: &str = "twinfeed_node::feed::outlet";
 pub(super) const BATCH_FRAMES_MAX: usize = 256;
 /// Shortest wait for the host's rate limit that is shown in the status.
 const WAIT_SHOWN: Duration = Duration::from_secs(1);
-/// Prefix of a wait notice. The notice is stored in `last_error`, and cleared once there is a connection.
-const WAIT_NOTICE_PREFIX: &str = "waiting ";
-/// Suffix of a failure that is retried while the connection stays open. It is cleared by the next success.
-const RETRY_NOTICE_SUFFIX: &str = "; retrying while the connection stays open";
 
 /// An entry in the inbox of a session that supplies marks.
 #[derive(Debug)]
@@ -66,6 +62,17 @@ impl FailureCause {
     }
 }
 
+/// What the status's `last_error` describes, which decides when it is cleared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Problem {
+    /// A connection failed or ended. The text stays until the next problem.
+    Connection,
+    /// The session waits before it dials. The text is cleared once there is a connection.
+    DialWait,
+    /// A call beside the open connection failed. The text is cleared by the next success.
+    SideTask,
+}
+
 /// The sending side of a session's inbox.
 #[derive(Debug)]
 pub(super) enum EventSender {
@@ -82,6 +89,7 @@ pub(super) enum EventSender {
 pub(super) struct SessionOutput {
     pub(super) events: EventSender,
     pub(super) status: watch::Sender<SubscriptionReport>,
+    pub(super) problem: watch::Sender<Problem>,
     pub(super) stop: CancellationToken,
     /// Notified when the writer wants a mark from the open connection.
     pub(super) ping_requests: Arc<Notify>,
@@ -144,32 +152,33 @@ impl SessionOutput {
         true
     }
 
+    /// Shows a problem in the status. Returns false if the status showed it already.
+    pub(super) fn show(&self, problem: Problem, text: &str) -> bool {
+        self.problem.send_replace(problem);
+        self.status.send_if_modified(|status| std::mem::replace(&mut status.last_error, text.to_owned()) != text)
+    }
+
+    /// Removes the problem from the status if it is of this kind.
+    fn clear(&self, problem: Problem) {
+        if *self.problem.borrow() == problem {
+            self.show(problem, "");
+        }
+    }
+
     /// Reports the result of a keep-alive call or a renewal, beside a connection that stays open.
     pub(super) fn report_side_task(&self, result: Result<(), String>) {
-        match result {
-            Ok(()) => self.status.send_if_modified(|status| {
-                status.last_error.ends_with(RETRY_NOTICE_SUFFIX) && !std::mem::take(&mut status.last_error).is_empty()
-            }),
-            Err(reason) => self.status.send_if_modified(|status| {
-                let notice = format!("{reason}{RETRY_NOTICE_SUFFIX}");
-                let is_news = status.last_error != notice;
-                if is_news {
-                    warn!(target: LOG_TARGET, url = %self.url, reason, "retrying beside the open connection");
-                    status.last_error = notice;
-                }
-                is_news
-            }),
-        };
+        let Err(reason) = result else { return self.clear(Problem::SideTask) };
+        if self.show(Problem::SideTask, &format!("{reason}; retrying while the connection stays open")) {
+            warn!(target: LOG_TARGET, url = %self.url, reason, "retrying beside the open connection");
+        }
     }
 
     pub(super) async fn opened(&self, subscription: u64, took: Duration) -> bool {
         info!(target: LOG_TARGET, url = %self.url, subscription, "subscribed");
+        self.clear(Problem::DialWait);
         self.status.send_modify(|status| {
             status.connected = true;
             status.connected_since_ms = wall_ms();
-            if status.last_error.starts_with(WAIT_NOTICE_PREFIX) {
-                status.last_error.clear();
-            }
         });
         let connect_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         self.send(FeedEvent::Opened { subscription, connect_ms }).await
@@ -177,6 +186,7 @@ impl SessionOutput {
 
     pub(super) async fn closed(&self, subscription: u64, kind: EndKind, reason: String) -> bool {
         warn!(target: LOG_TARGET, url = %self.url, subscription, reason, "subscription ended");
+        self.problem.send_replace(Problem::Connection);
         self.status.send_modify(|status| {
             status.connected = false;
             status.reconnects += 1;
@@ -194,23 +204,21 @@ impl SessionOutput {
     /// Reports a wait because the other subscription holds the only session that the server allows.
     pub(super) fn report_exclusive_session_wait(&self, wait: Duration) {
         let reason = format!(
-            "{WAIT_NOTICE_PREFIX}{} s because the server closes one subscription whenever the other connects; set \
+            "waiting {} s because the server closes one subscription whenever the other connects; set \
              twinfeed.redundancy=single, or use a separate account in twinfeed.websocket.secondary.url",
             wait.as_secs()
         );
         info!(target: LOG_TARGET, url = %self.url, reason, "reconnect delayed");
-        self.status.send_modify(|status| status.last_error = reason);
+        self.show(Problem::DialWait, &reason);
     }
 
     /// Reports a wait for the host's rate limit. Most waits are too short to be shown.
     pub(super) fn report_dial_wait(&self, host: &str, wait: Duration) {
         if wait >= WAIT_SHOWN {
-            let reason = format!(
-                "{WAIT_NOTICE_PREFIX}{} s to dial {host}: it sent Retry-After, or many dials are queued",
-                wait.as_secs()
-            );
+            let reason =
+                format!("waiting {} s to dial {host}: it sent Retry-After, or many dials are queued", wait.as_secs());
             debug!(target: LOG_TARGET, url = %self.url, reason, "dial delayed");
-            self.status.send_modify(|status| status.last_error = reason);
+            self.show(Problem::DialWait, &reason);
         }
     }
 }

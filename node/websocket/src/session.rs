@@ -26,7 +26,7 @@ use super::{
     context::StreamContext,
     cursor::ResumePoint,
     dial::{DialTarget, client_for, dial},
-    outlet::{EventSender, FailureCause, SessionEvent, SessionOutput},
+    outlet::{EventSender, FailureCause, Problem, SessionEvent, SessionOutput},
     renewal,
 };
 
@@ -161,6 +161,7 @@ impl Session {
         let outlet = SessionOutput {
             events,
             status,
+            problem: watch::Sender::new(Problem::Connection),
             stop,
             ping_requests,
             url,
@@ -345,7 +346,7 @@ impl Session {
             // Status, metrics and events report repeated failures; a warning per attempt would flood the log.
             debug!(target: LOG_TARGET, url = %self.subscription.url.public, attempt, retry_in_ms, reason, "cannot subscribe");
         }
-        self.outlet.status.send_modify(|status| status.last_error.clone_from(&reason));
+        self.outlet.show(Problem::Connection, &reason);
         let next = self.next(error, backoff, wait);
         // The last failure is reported by `GaveUp` instead, since there is no next attempt.
         if matches!(next, SessionStep::GivesUp(_))
