@@ -7,6 +7,7 @@ use crate::{
 
 /// How a connector restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Restart {
     /// The standby first, then the owner.
     Rolling,
@@ -16,6 +17,7 @@ pub enum Restart {
 
 /// The reason why a restart could lose messages. The fields are node names.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum UnsafeRestart {
     #[error("owner {owner} is not responding, and {standby} may hold the only copy of some messages")]
     OwnerDown { owner: String, standby: String },

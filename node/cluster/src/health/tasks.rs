@@ -13,6 +13,7 @@ use crate::{
 };
 
 /// The health of one task.
+#[non_exhaustive]
 pub struct TaskCondition<'a> {
     pub index: u32,
     pub node: Option<NodeId>,

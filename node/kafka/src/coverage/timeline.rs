@@ -32,6 +32,7 @@ impl PeriodState {
 
 /// A period in Unix milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Period {
     pub from_ms: u64,
     pub to_ms: u64,

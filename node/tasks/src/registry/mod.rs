@@ -83,6 +83,13 @@ struct Lookup {
     subject: Option<String>,
 }
 
+impl Lookup {
+    /// Returns the keys under which the schema may be stored, the current one first. Release 0.1.0 stored an id without its subject.
+    fn storage_keys(&self) -> [String; 2] {
+        [storage_key(&self.request, self.subject.as_deref()), storage_key(&self.request, None)]
+    }
+}
+
 /// Returns the key of a schema in the cluster state. Persisted: the same lookup must always give the same key.
 fn storage_key(request: &SchemaRequest, subject: Option<&str>) -> String {
     let mut bytes = serde_json::to_vec(request).unwrap_or_default();
@@ -111,11 +118,9 @@ impl Source {
     fn find(&self, lookup: Lookup) -> Result<RegisteredSchema, SchemaError> {
         let shared = &self.shared;
         let Registries { raft, spawner, runtime, patience, .. } = &shared.node;
-        let key = storage_key(&lookup.request, lookup.subject.as_deref());
+        let [key, released_key] = lookup.storage_keys();
         let state = raft.state().borrow().clone();
-        // Release 0.1.0 stored an id without its subject. A connector that has such a schema does not need the registry.
-        let without_subject = || shared.stored(&state, &storage_key(&lookup.request, None));
-        if let Some(schema) = shared.stored(&state, &key).or_else(without_subject) {
+        if let Some(schema) = shared.stored(&state, &key).or_else(|| shared.stored(&state, &released_key)) {
             return Ok(schema);
         }
         let mut fetches = shared.fetches();
@@ -194,5 +199,24 @@ impl Shared {
         }
         let state = raft.read().await.map_err(not_stored)?;
         Ok(self.stored(&state, key).unwrap_or(fetched))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use twinfeed_transform::{SchemaFormat, SchemaQuery};
+
+    use super::*;
+
+    #[test]
+    fn a_schema_is_also_looked_up_under_the_key_of_the_first_release() {
+        let request = SchemaRequest {
+            converter: "value.converter",
+            format: SchemaFormat::Avro,
+            query: SchemaQuery::OfRecord { id: 7 },
+        };
+        let [current, released] = Lookup { request, subject: Some("trades-value".to_owned()) }.storage_keys();
+        assert_eq!(released, "9ff3cebe7b626d6f2d7c4a1642c871c5");
+        assert_ne!(current, released);
     }
 }

@@ -37,6 +37,7 @@ const POLL_SLICE: Duration = Duration::from_millis(100);
 const TIME_LOOKUP_MAX: Duration = Duration::from_secs(5);
 
 /// What a stream's topics say about its completeness.
+#[non_exhaustive]
 pub struct StreamHistory {
     pub partitions: Vec<PartitionHistory>,
     /// One of the topics is known to be compacted.
