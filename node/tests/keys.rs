@@ -383,7 +383,11 @@ const OF_A_NODE: &[KeyTest] = &[
         "../chaos-tests/tests/cluster/task_behaviour/backup.rs::a_restore_that_would_go_wrong_is_refused_and_changes_nothing",
         "secrets.backup_key",
     ),
-    ("limits.shutdown_grace", "src/supervise_test.rs::stop_reports_jobs_that_outlive_the_grace_period", "stop("),
+    (
+        "limits.shutdown_grace",
+        "runtime/src/supervise_test.rs::stop_reports_jobs_that_outlive_the_grace_period",
+        "stop(",
+    ),
 ];
 
 #[test]
