@@ -100,7 +100,9 @@ impl Server {
 
     /// Suspends the server and its children. Connections stay open, and get no answer.
     pub fn freeze(&self) {
-        self.suspend();
+        let processes = self.suspend();
+        // A signal takes effect when one thread is next scheduled. Until then, the others can still answer.
+        wait_until("the server has stopped", || processes.iter().all(|pid| !is_running(*pid)));
     }
 
     /// Resumes a frozen server.
@@ -185,6 +187,12 @@ fn parent_of(pid: u32) -> Option<u32> {
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');
     fields.next().filter(|state| *state != "Z")?;
     fields.next()?.parse().ok()
+}
+
+/// Returns false for a process that is stopped or has ended.
+fn is_running(pid: u32) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ").is_some_and(|(_, fields)| !fields.starts_with(['T', 'Z']))
 }
 
 /// PostgreSQL's children each start a session, so a signal to a process group would miss them.
