@@ -15,7 +15,7 @@ pub(crate) mod texts;
 
 use std::collections::BTreeMap;
 
-use twinfeed_dedup::{Delivery, MergeStatus, Notice, Retention};
+use twinfeed_dedup::{Delivery, MergeStatus, Notice, Retention, SubscriptionId};
 
 use self::{kafka::KafkaCondition, spill::SpillEventState};
 use crate::{
@@ -461,6 +461,11 @@ impl StreamReporter {
 
     // --- state -----------------------------------------------------------------------------------------------------
 
+    /// Records the subscription of the standby or of the local secondary.
+    pub(crate) fn other_subscription(&mut self, subscription: Option<SubscriptionId>) {
+        self.report.tally.set_standby_subscription(subscription);
+    }
+
     pub(crate) fn owning(&mut self, owner: &StreamOwner, producing: bool, now: Now) {
         let status = owner.merge.status();
         self.report.standby = owner.connected_standby().filter(|_| !owner.has_local_secondary());
@@ -486,7 +491,6 @@ impl StreamReporter {
         self.update_local_secondary(owner.has_local_secondary(), &status, now);
         self.report.redundant = redundant;
         self.report.covered = covered;
-        self.report.tally.set_standby_subscription(owner.standby_subscription());
         self.report.unacked_records = (status.ready_records + status.in_flight_records) as u64;
         self.report.retained_frames = status.joining_frames as u64;
         self.awaiting_producer = 0;

@@ -48,6 +48,7 @@ impl WriterStream {
                 owner.release(now.ms());
                 self.reporter.differing(&mut owner.differences, now);
                 let other_side = owner.standby_subscription().or(self.local_secondary.subscription());
+                self.reporter.other_subscription(other_side);
                 let report = self.reporter.report();
                 let both_deliver = report.covered || report.local_secondary_covers();
                 let verdict = self.exclusive.tick(other_side, both_deliver, now.ms());
