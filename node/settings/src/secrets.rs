@@ -52,7 +52,7 @@ async fn replace(findings: &mut Findings<'_>, key: &str, secret: &mut Secret, so
     }
     let Some(value) = resolve(findings, key, "", secret, sources).await else { return false };
     if value.is_empty() {
-        findings.add_invalid(key, format!("resolves to an empty value: {ADVICE}"));
+        findings.add_invalid(key, format!("resolves to an empty value: check the variable or file that it names. If you have no secret yet, {ADVICE}"));
     }
     *secret = Secret::new(value);
     !secret.is_empty()

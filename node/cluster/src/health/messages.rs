@@ -183,7 +183,9 @@ fn running_problem(snapshot: &ClusterSnapshot, stream: &StreamHealth<'_>, owner:
     if let Some(stand_in) = &owner.stand_in {
         let remedy = match now.standby.map(|standby| (standby, snapshot.node_name(standby))) {
             None => "start, undrain or add a node".to_owned(),
-            Some((id, standby)) if snapshot.cannot_see(id) => format!("the state of standby {standby} is unknown"),
+            Some((id, standby)) if snapshot.cannot_see(id) => {
+                format!("the state of standby {standby} is unknown, because this node has no reports from a leader")
+            }
             Some((id, standby)) if snapshot.may_be_up(id) => format!("standby {standby} is not delivering yet"),
             Some((_, standby)) => format!("restart {standby}"),
         };
@@ -207,7 +209,7 @@ fn standby_problem(snapshot: &ClusterSnapshot, stream: &StreamHealth<'_>, owner:
     match stream.standby {
         None if snapshot.cannot_see(standby) => format!(
             "the state of standby {secondary} is unknown; nothing lost (primary active), but a failure of {primary} may \
-             lose data"
+             lose data. This node has no reports from a leader: check that the cluster has a quorum"
         ),
         None if !snapshot.may_be_up(standby) => {
             format!(

@@ -130,7 +130,7 @@ fn report_repairs(attempt: &Attempt<'_>, repairs: impl IntoIterator<Item = Repai
     for repaired in repairs {
         match repaired {
             Repaired::Rewritten(count) => {
-                status.event("task.notice", &format!("has written {count} records again, because Kafka had {PARTLY}"))
+                status.event("task.notice", &format!("has written {count} records again, because Kafka had {PARTLY}; a consumer of committed records sees each of them once"))
             }
             Repaired::Unverified(why) => {
                 status.gap(&format!("may have lost or repeated records: Kafka may have {PARTLY}, and it {why}"))
