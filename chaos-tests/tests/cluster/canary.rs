@@ -38,13 +38,17 @@ fn environment() -> Vec<(String, String)> {
     set.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-fn get(address: &str, page: &str) -> String {
-    let mut stream = TcpStream::connect(address).unwrap();
-    let request = format!("GET {page} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+/// Returns the raw response. A failure shows the state of each process and the end of its log.
+fn get(cluster: &Cluster, address: &str, page: &str) -> Vec<u8> {
+    let exchange = || -> anyhow::Result<Vec<u8>> {
+        let mut stream = TcpStream::connect(address)?;
+        let request = format!("GET {page} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes())?;
+        let mut answer = Vec::new();
+        stream.read_to_end(&mut answer)?;
+        Ok(answer)
+    };
+    exchange().map_err(|error| cluster.explain(error.context(format!("GET {page} at {address}")))).unwrap()
 }
 
 /// Collects all files below a directory, or the file itself.
@@ -157,9 +161,9 @@ fn no_secret_comes_out_of_a_cluster() {
         }
     }
     for node in &cluster.nodes {
-        found.push((format!("metrics of {}", node.name), get(&node.http, "/metrics").into_bytes()));
+        found.push((format!("metrics of {}", node.name), get(&cluster, &node.http, "/metrics")));
         for page in ["/connectors?expand=info&expand=status", "/connectors/nobody/config", "/connectors/prices/tasks"] {
-            found.push((format!("{page} of {}", node.name), get(&node.connect, page).into_bytes()));
+            found.push((format!("{page} of {}", node.name), get(&cluster, &node.connect, page)));
         }
     }
     // Stop the nodes, so that buffered output reaches the disk.
