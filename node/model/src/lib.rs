@@ -32,6 +32,7 @@ pub mod sensitive;
 pub mod spec;
 pub mod spec_keys;
 pub mod subscription_names;
+pub mod symbol_keys;
 pub mod task;
 pub mod template;
 pub mod version;

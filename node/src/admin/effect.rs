@@ -6,10 +6,10 @@ use std::time::Duration;
 use crate::{
     health::{ClusterSnapshot, Condition},
     model::{
-        connector::{Connector, Redundancy},
+        connector::{Config, Connector, Redundancy},
         ids::NodeId,
         report::WriterReport,
-        spec::ConnectorSpec,
+        spec::{ConnectorSpec, FeedOptions},
     },
 };
 
@@ -50,10 +50,20 @@ pub(super) struct UpdatePlan {
 }
 
 impl UpdatePlan {
-    pub(super) fn of(snapshot: &ClusterSnapshot, stored: &Connector, next: &ConnectorSpec) -> Self {
+    pub(super) fn of(
+        snapshot: &ClusterSnapshot,
+        stored: &Connector,
+        next: &ConnectorSpec,
+        next_config: &Config,
+    ) -> Self {
+        let options = FeedOptions::of(&stored.config);
+        let next_options = FeedOptions::of(next_config);
+        let keeps_connections = |present: &ConnectorSpec| {
+            present.keeps_connections_for(next) && options.keeps_connections_for(&next_options)
+        };
+        let rolls = |present: &ConnectorSpec| present.rolls_to(next) && options.rolls_to(&next_options);
         let present = ConnectorSpec::parse(&stored.name, &stored.config).ok().map(|(present, _)| present);
-        let Some(present) = present.filter(|present| present.keeps_connections_for(next) || present.rolls_to(next))
-        else {
+        let Some(present) = present.filter(|present| keeps_connections(present) || rolls(present)) else {
             return Self::reopened(
                 "the filter, the compression, the splitting, the cursor or message identity (twinfeed.dedup.mode and its fields) changes, or there is only one \
                  subscription",
@@ -69,7 +79,7 @@ impl UpdatePlan {
                  release or has not reported yet",
             );
         }
-        if present.keeps_connections_for(next) {
+        if keeps_connections(&present) {
             return Self { rolls: true, keeps_connections: true, effect: Effect::InPlace, warning: None };
         }
         if snapshot.assignment(stored).is_some_and(|now| now.standby.is_none()) {

@@ -209,6 +209,7 @@ impl StreamTable {
             cursors,
             commits: shared.commits.clone(),
             read_period: feed::ReadPeriod::default(),
+            options: Arc::clone(&options.feed_options),
         };
         let subscription = if is_primary { options.feed.clone() } else { options.feed.other_subscription() };
         Some((&options.settings.connector, subscription, context))

@@ -13,7 +13,7 @@ use crate::{
         event::Event,
         ids::{Epoch, WriterId},
         report::WriterReport,
-        spec::RecordPolicy,
+        spec::{FeedOptions, RecordPolicy},
     },
     spill::SpillStore,
     supervise::Spawner,
@@ -58,13 +58,14 @@ pub struct StreamOptions {
 pub struct StreamSetup {
     pub options: StreamOptions,
     pub policy: RecordPolicy,
+    pub feed_options: Arc<FeedOptions>,
     /// The epoch in which the stream starts for the first time, if this node knows it.
     pub first_epoch: Option<Epoch>,
 }
 
 impl From<StreamOptions> for StreamSetup {
     fn from(options: StreamOptions) -> Self {
-        Self { options, policy: RecordPolicy::default(), first_epoch: None }
+        Self { options, policy: RecordPolicy::default(), feed_options: Arc::default(), first_epoch: None }
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
     model::{
         connector::{Config, Connector, Redundancy, UrlSide},
         ids::{StreamId, WriterId},
-        spec::{ConnectorSpec, FieldError, RecordPolicy},
+        spec::{ConnectorSpec, FeedOptions, FieldError, RecordPolicy},
         spec_keys::MESSAGE_BYTES_LARGEST,
     },
     pipeline::{self, Confirm, ConfirmError, EventSink, StreamOptions, StreamSetup},
@@ -131,6 +131,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
     let message_bytes_max = spec.feed.message_bytes_max;
     let stream = stream_id(state, connector);
     let policy = RecordPolicy::of(&connector.config);
+    let feed_options = Arc::new(FeedOptions::of(&connector.config));
     let conversion_config = conversion_config_of(&spec, policy);
     let by_key = conversion_config.as_ref().is_some_and(|conversion_config| conversion_config.chain.makes_keys())
         || policy.other_partitions().is_some();
@@ -179,7 +180,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
         recipe: conversion_config,
         report: watch::Sender::new(Arc::new(report)),
     };
-    Ok(StreamSetup { options, policy, first_epoch: None })
+    Ok(StreamSetup { options, policy, feed_options, first_epoch: None })
 }
 
 pub(super) fn stream_id(state: &State, connector: &Connector) -> StreamId {

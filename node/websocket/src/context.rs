@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use tokio::sync::{broadcast, watch};
-use twinfeed_model::report::WriterReport;
+use twinfeed_model::{report::WriterReport, spec::FeedOptions};
 
 use super::moderation::ReadPeriod;
 
@@ -19,6 +19,7 @@ pub struct StreamContext {
     /// The receive times of messages as they are committed, in nanoseconds, if answers wait for that.
     pub commits: Option<broadcast::Sender<Vec<u64>>>,
     pub read_period: ReadPeriod,
+    pub options: Arc<FeedOptions>,
 }
 
 impl fmt::Debug for StreamContext {

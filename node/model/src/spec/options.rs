@@ -1,0 +1,36 @@
+//! The settings of a feed that [`FeedSpec`](super::FeedSpec) does not hold. That struct is released with public fields, so
+//! a new field would break the programs that construct it.
+
+use super::{ConfigReader, ConnectionRules, SymbolRules};
+use crate::connector::Config;
+
+/// Further settings of a feed. The default has none.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct FeedOptions {
+    pub symbols: SymbolRules,
+    pub connection: ConnectionRules,
+}
+
+impl FeedOptions {
+    /// Reads the options from a valid configuration.
+    pub fn of(config: &Config) -> Self {
+        ConfigReader::new(config).feed_options()
+    }
+
+    /// Returns whether two subscriptions, one under each configuration, still recognise each other's messages.
+    pub fn rolls_to(&self, next: &Self) -> bool {
+        self.connection.yields_same_messages(&next.connection)
+    }
+
+    /// Returns whether `next` needs no reconnect.
+    pub fn keeps_connections_for(&self, next: &Self) -> bool {
+        self.symbols == next.symbols && self.connection == next.connection
+    }
+}
+
+impl ConfigReader<'_> {
+    pub(super) fn feed_options(&mut self) -> FeedOptions {
+        FeedOptions { symbols: self.symbol_rules(), connection: self.connection_rules() }
+    }
+}
