@@ -122,7 +122,8 @@ pub(super) const FEED_TABLE: &[Key] = &[
     Key::new(
         REJECT_MATCH,
         KeyKind::Text,
-        "Match for a rejection by the server. Whenever it arrives, it closes the connection and is shown as the reason. It is not written to Kafka.",
+        "Match for a rejection by the server. It is not written to Kafka. It closes the connection and is shown as the reason, unless \
+         twinfeed.websocket.subscription.reject.action is skip.",
     ),
     Key::new(
         ACK_TIMEOUT_MS,

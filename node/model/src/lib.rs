@@ -7,6 +7,7 @@ pub mod calendar;
 pub mod classes;
 pub mod command;
 pub mod config_update;
+pub mod connection_keys;
 pub mod connector;
 pub mod defaults;
 mod deprecated;

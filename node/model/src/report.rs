@@ -12,6 +12,15 @@ pub use twinfeed_writer::report::{LocalSecondaryReport, Role, SubscriptionReport
 
 use super::{ids::NodeId, task::TaskReports};
 
+/// Begins a [`SubscriptionReport::last_error`] that describes a present problem of an open connection, such as a
+/// rejected symbol. The report is released and cannot gain a field, and older releases show this one as it is.
+pub const WARNING_PREFIX: &str = "warning: ";
+
+/// Returns the present problem of a subscription that is connected, if it has one.
+pub fn warning_of(subscription: &SubscriptionReport) -> Option<&str> {
+    subscription.last_error.strip_prefix(WARNING_PREFIX).filter(|_| subscription.connected)
+}
+
 /// The reports of the streams that run on a node, by connector, as they change.
 pub type StreamReports = BTreeMap<String, watch::Receiver<Arc<WriterReport>>>;
 

@@ -19,6 +19,7 @@ mod policy;
 mod records;
 mod registry;
 mod rules;
+mod symbol_template;
 mod symbols;
 mod task;
 mod templates;
@@ -60,6 +61,8 @@ pub use records::{RecordSpec, TopicsByValue};
 pub use registry::{RegistryLogin, RegistrySpec};
 pub use rules::FeedRules;
 pub use rules::{ChannelSpec, CursorSpec, SplitSpec};
+use symbol_template::SymbolItem;
+pub use symbol_template::SymbolTemplate;
 pub use symbols::*;
 pub use task::{TASKS_PER_CONNECTOR_MAX, TaskSpec, TopicSelection, is_resolved};
 pub use templates::NamedVariable;
@@ -350,6 +353,7 @@ impl<'a> ConfigReader<'a> {
             .into_iter()
             .collect();
         subscription_messages.extend(self.further_messages());
+        subscription_messages.extend(self.symbol_messages(subscription_messages.len()));
         let mut spec = FeedSpec {
             primary_url: FeedUrl { text: Secret::default(), public: String::new() },
             secondary_url,

@@ -6,7 +6,27 @@ use std::ops::Range;
 use super::{message_match::Pointer, reply::ReplyTemplate, secret::Secret};
 
 /// The providers of computed values.
-const PROVIDERS: [&str; 5] = ["time", "counter", "var", "greeting", "cursor"];
+const PROVIDERS: [&str; 7] = ["time", "counter", "var", "greeting", "cursor", "ack", "last"];
+
+/// The server's messages that a reference can take a member from. Each is a predefined variable, whose name no
+/// configured variable can have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ServerMessages {
+    /// `${ack:/a}`
+    Acknowledgements,
+    /// `${last:/a}`
+    All,
+}
+
+impl ServerMessages {
+    const fn variable_name(self) -> &'static str {
+        match self {
+            Self::Acknowledgements => "ack:",
+            Self::All => "last:",
+        }
+    }
+}
 
 /// The format of `${time:…}`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +44,7 @@ pub enum Reference {
         offset_ns: i128,
     },
     Counter,
-    /// `member` selects from the response of an HTTP call.
+    /// `member` selects from the response of an HTTP call, or from [`ServerMessages`].
     Variable {
         name: String,
         member: Option<Pointer>,
@@ -110,13 +130,25 @@ impl Template {
         self.0.iter().filter_map(|piece| if let Piece::Value(reference) = piece { Some(reference) } else { None })
     }
 
-    /// Returns the names of the variables that it refers to.
+    /// Returns the names of the configured variables that it refers to.
     pub fn variables(&self) -> impl Iterator<Item = &str> {
-        self.references().filter_map(|it| if let Reference::Variable { name, .. } = it { Some(&**name) } else { None })
+        let references = self.references().filter(|reference| reference.server_member().is_none());
+        references.filter_map(|it| if let Reference::Variable { name, .. } = it { Some(&**name) } else { None })
     }
 }
 
 impl Reference {
+    /// Returns the messages and the member of `${ack:…}` or `${last:…}`, and `None` for any other reference.
+    pub fn server_member(&self) -> Option<(ServerMessages, &Pointer)> {
+        let Self::Variable { name, member: Some(member) } = self else { return None };
+        let mut all = [ServerMessages::Acknowledgements, ServerMessages::All].into_iter();
+        all.find(|messages| messages.variable_name() == name).map(|messages| (messages, member))
+    }
+
+    fn of_server(messages: ServerMessages, member: Pointer) -> Self {
+        Self::Variable { name: messages.variable_name().to_owned(), member: Some(member) }
+    }
+
     fn parse(inside: &str) -> Result<Self, ReferenceError> {
         let pointer = |text| Pointer::parse(text).map_err(|_| ReferenceError::Pointer);
         match inside.split_once(':').unwrap_or_default() {
@@ -126,6 +158,8 @@ impl Reference {
             ("cursor", "value") => Ok(Self::Cursor),
             ("cursor", _) => Err(ReferenceError::Cursor),
             ("greeting", member) => pointer(member).map(Self::Greeting),
+            ("ack", member) => pointer(member).map(|member| Self::of_server(ServerMessages::Acknowledgements, member)),
+            ("last", member) => pointer(member).map(|member| Self::of_server(ServerMessages::All, member)),
             (_, rest) => {
                 let (name, member) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
                 if !is_variable_name(name) {

@@ -26,7 +26,7 @@ impl ConfigReader<'_> {
 }
 
 /// Returns why a message that begins like JSON, perhaps after a quotation mark, is invalid. Never quotes the message.
-fn json_error(message: &str) -> Option<String> {
+pub(super) fn json_error(message: &str) -> Option<String> {
     // A reference may stand for a number or for a part of a string. SignalR ends its messages with a record separator.
     let message = Secret::new(message).with_references_as("1").replace('\u{1e}', "\n");
     let is_quote = |c: char| c == '\'' || TYPOGRAPHIC_QUOTES.contains(&c);

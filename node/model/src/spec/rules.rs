@@ -150,7 +150,7 @@ impl ConfigReader<'_> {
     }
 
     /// Adds an error for each of `dependent` that is given without `key`.
-    fn needs(&mut self, key: &str, dependent: &[&str]) {
+    pub(super) fn needs(&mut self, key: &str, dependent: &[&str]) {
         for other in dependent {
             if self.is_given(other) && !self.is_given(key) {
                 self.lacks(other, key);

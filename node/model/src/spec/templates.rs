@@ -10,11 +10,22 @@ use crate::{
     encoding::Encoding,
     feed_keys as feed,
     rule_keys::{CURSOR_FIELD, VARIABLE_PREFIX, variable_key},
-    template::{Reference, Template},
+    spec_keys::{SUBSCRIPTION_MESSAGE, SUBSCRIPTION_MESSAGES},
+    symbol_keys::{SYMBOLS_SUBSCRIBE, SYMBOLS_UNSUBSCRIBE},
+    template::{Reference, ServerMessages, Template},
 };
 
 /// The keys of a variable whose values are templates.
 const OF_VARIABLES: [&str; 7] = ["key", "message", "claims", "header", "url", "headers", "body"];
+/// The keys of the messages that are sent on an open connection.
+const OF_MESSAGES: [&str; 6] = [
+    SUBSCRIPTION_MESSAGE,
+    SUBSCRIPTION_MESSAGES,
+    SYMBOLS_SUBSCRIBE,
+    SYMBOLS_UNSUBSCRIBE,
+    feed::PING_MESSAGE,
+    feed::REPLY_MESSAGE,
+];
 
 /// Returns whether the key's value is a template.
 pub(super) fn is_template(key: &str) -> bool {
@@ -57,6 +68,9 @@ impl ConfigReader<'_> {
                 if is_in_upgrade && needs_greeting(&template, variables) {
                     return Err("it needs the greeting, which arrives only after the upgrade".into());
                 }
+                if needs_server_message(&template, variables) && !may_use_server_messages(key, variables) {
+                    return Err("${ack:…} and ${last:…} have a value only in the messages of a connection".into());
+                }
                 Ok(())
             });
             if let Err(why) = problem {
@@ -67,6 +81,11 @@ impl ConfigReader<'_> {
 
     fn check_reference(&self, key: &str, reference: &Reference, variables: &[NamedVariable]) -> Result<(), String> {
         let needs = |what: &str, other: &str| self.is_given(other).then_some(()).ok_or(format!("{what} needs {other}"));
+        match reference.server_member() {
+            Some((ServerMessages::Acknowledgements, _)) => return needs("${ack:…}", feed::ACK_MATCH),
+            Some((ServerMessages::All, _)) => return Ok(()),
+            None => {}
+        }
         let (name, member) = match reference {
             Reference::Cursor => return needs("${cursor:value}", CURSOR_FIELD),
             Reference::Greeting(_) => return needs("${greeting:…}", feed::SUBSCRIBE_AFTER),
@@ -98,6 +117,27 @@ fn take_independent(waiting: &mut BTreeMap<String, Variable>) -> Option<(String,
     };
     let name = waiting.iter().find(|(_, variable)| is_independent(variable))?.0.clone();
     waiting.remove_entry(&name)
+}
+
+/// Returns whether the template uses `${ack:…}` or `${last:…}`, itself or through variables.
+fn needs_server_message(template: &Template, variables: &[NamedVariable]) -> bool {
+    let mut needing: Vec<&str> = Vec::new();
+    let needs = |template: &Template, needing: &[&str]| {
+        template.references().any(|reference| reference.server_member().is_some())
+            || template.variables().any(|name| needing.contains(&name))
+    };
+    for named in variables {
+        if named.variable.templates().into_iter().any(|template| needs(template, &needing)) {
+            needing.push(&named.name);
+        }
+    }
+    needs(template, &needing)
+}
+
+/// Returns whether the key is a message, or part of a variable that is computed for each message.
+fn may_use_server_messages(key: &str, variables: &[NamedVariable]) -> bool {
+    let is_call = |name: &str| variables.iter().any(|it| it.name == name && matches!(it.variable, Variable::Http(_)));
+    OF_MESSAGES.contains(&key) || variable_key(key).is_some_and(|(name, _)| !is_call(name))
 }
 
 fn needs_greeting(template: &Template, variables: &[NamedVariable]) -> bool {

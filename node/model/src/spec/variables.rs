@@ -106,7 +106,8 @@ pub enum Variable {
 }
 
 impl Variable {
-    pub(crate) fn templates(&self) -> Vec<&Template> {
+    /// Returns the texts that the value is computed from.
+    pub fn templates(&self) -> Vec<&Template> {
         match self {
             Self::Digest { key, message, .. } => key.iter().map(|key| &key.text).chain([message]).collect(),
             Self::Jwt { key, header, claims, .. } => vec![&key.text, header, claims],
