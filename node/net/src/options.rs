@@ -1,5 +1,7 @@
 //! The settings and state that all outbound connections of a node share.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use twinfeed_model::{frame::EndKind, secret::Secret, spec::OAuth2Spec};
 
@@ -43,10 +45,16 @@ impl DialOptions {
 
     /// Returns an OAuth 2.0 token, from the cache or from its server.
     pub async fn bearer(&self, oauth2: &OAuth2Spec, client: Client<'_>) -> Result<Bearer, Error> {
+        self.bearer_for(Duration::ZERO, oauth2, client).await
+    }
+
+    /// Like [`Self::bearer`], for a connection that is meant to last for `age`. It gets a cached token only if that one
+    /// outlives it, or is as good as new.
+    pub async fn bearer_for(&self, age: Duration, oauth2: &OAuth2Spec, client: Client<'_>) -> Result<Bearer, Error> {
         let mut sent = Redactor::default();
         let server = client.endpoint(&oauth2.token_url, &mut sent).await?;
         let grant = TokenRequest::new(oauth2, &server, self.secret_reader(), &mut sent).await?;
-        let bearer = self.tokens.bearer(&grant, grant.send(client, &server, sent)).await;
+        let bearer = self.tokens.bearer(&grant, age, grant.send(client, &server, sent)).await;
         bearer.map_err(|why| {
             Error::ended(EndKind::Handshake, format!("no token from {}: {why}", oauth2.token_url.public))
         })

@@ -21,6 +21,8 @@ const LOG_TARGET: &str = "twinfeed_node::feed::token";
 const CACHED_MAX: usize = 1024;
 /// Upper bound on a token's lifetime, so that adding it to an `Instant` cannot overflow.
 const LIFETIME_MAX: Duration = Duration::from_secs(366 * 86_400);
+/// A token of at most this age counts as new, so that connections which are opened together still share one request.
+const NEW_FOR: Duration = Duration::from_secs(2);
 
 /// The credentials that a connector can use: the node's token cache, which clones share, and its access to secrets.
 #[derive(Clone, Default)]
@@ -48,6 +50,7 @@ struct TokenSlot {
 #[derive(Clone)]
 pub(super) struct Token {
     text: String,
+    issued_at: Instant,
     /// When renewal is due, and when the token expires. `None` if the server gave no lifetime: valid until rejected.
     lifetime: Option<(Instant, Instant)>,
 }
@@ -59,7 +62,18 @@ impl Token {
         let lifetime = lifetime
             .map(|lifetime| lifetime.min(LIFETIME_MAX))
             .map(|lifetime| (now + lifetime * 4 / 5, now + lifetime));
-        Self { text, lifetime }
+        Self { text, issued_at: now, lifetime }
+    }
+
+    /// Returns whether a connection that is meant to last for `age` can do without a new token.
+    fn suits(&self, age: Duration) -> bool {
+        let now = Instant::now();
+        let is_new = now < self.issued_at + NEW_FOR;
+        self.lifetime.is_none_or(|(renewed_at, ends_at)| now < renewed_at && (now + age < ends_at || is_new))
+    }
+
+    fn is_unexpired(&self) -> bool {
+        self.lifetime.is_none_or(|(_, ends_at)| Instant::now() < ends_at)
     }
 }
 
@@ -83,19 +97,20 @@ impl Bearer {
 }
 
 impl Tokens {
-    /// Returns the cached token for `grant`, or a new one from `request`, or the reason why there is none. Cancel safe:
-    /// the next caller repeats the request.
+    /// Returns the cached token for `grant`, or a new one from `request`, or the reason why there is none. The token is for
+    /// a connection that is meant to last for `age`. Cancel safe: the next caller repeats the request.
     pub(super) async fn bearer(
         &self,
         grant: &TokenRequest,
+        age: Duration,
         request: impl Future<Output = Result<Token, TokenFailure>>,
     ) -> Result<Bearer, Arc<TokenError>> {
         let slot = self.slot(grant);
-        if let Some(bearer) = slot.cached(|(renewed_at, _)| renewed_at) {
+        if let Some(bearer) = slot.cached(|token| token.suits(age)) {
             return Ok(bearer);
         }
         let mut last_failure = slot.last_failure.lock().await;
-        if let Some(bearer) = slot.cached(|(renewed_at, _)| renewed_at) {
+        if let Some(bearer) = slot.cached(|token| token.suits(age)) {
             return Ok(bearer);
         }
         let why = match last_failure.as_ref().filter(|(until, _)| *until > Instant::now()) {
@@ -114,7 +129,7 @@ impl Tokens {
                 }
             },
         };
-        let Some(unexpired) = slot.cached(|(_, ends_at)| ends_at) else { return Err(why) };
+        let Some(unexpired) = slot.cached(Token::is_unexpired) else { return Err(why) };
         warn!(target: LOG_TARGET, why = why.to_string(), "cannot renew a token; using it until it expires");
         Ok(unexpired)
     }
@@ -129,11 +144,10 @@ impl Tokens {
 }
 
 impl TokenSlot {
-    /// Returns the token, unless the deadline that `end` selects has passed.
-    fn cached(self: &Arc<Self>, end: fn((Instant, Instant)) -> Instant) -> Option<Bearer> {
+    /// Returns the token, if it `is_usable`.
+    fn cached(self: &Arc<Self>, is_usable: impl Fn(&Token) -> bool) -> Option<Bearer> {
         let kept = self.token.lock().expect("no panic while the token is locked");
-        let token =
-            kept.as_ref().filter(|token| token.lifetime.is_none_or(|lifetime| Instant::now() < end(lifetime)))?;
+        let token = kept.as_ref().filter(|token| is_usable(token))?;
         Some(Bearer { slot: Arc::clone(self), text: token.text.clone(), is_new: false })
     }
 }
@@ -154,7 +168,7 @@ mod tests {
 
     async fn text(tokens: &Tokens, answer: Result<Token, TokenFailure>) -> Result<String, String> {
         tokens
-            .bearer(&TokenRequest::default(), ready(answer))
+            .bearer(&TokenRequest::default(), Duration::ZERO, ready(answer))
             .await
             .map(|bearer| bearer.text)
             .map_err(|why| why.to_string())
@@ -187,7 +201,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 answers()
             };
-            let all = (0..1000).map(|_| tokens.bearer(&grant, request()));
+            let all = (0..1000).map(|_| tokens.bearer(&grant, Duration::ZERO, request()));
             let found = futures_util::future::join_all(all).await;
             assert!(found.iter().all(|bearer| bearer.is_ok() == answers().is_ok()));
             tokio::time::advance(Duration::from_secs(1)).await;
@@ -201,8 +215,8 @@ mod tests {
         let bearer = |text: &str| Bearer { slot: Arc::clone(&slot), text: text.to_owned(), is_new: false };
         *slot.token.lock().expect("no panic") = Some(Token::new("2".to_owned(), None));
         bearer("1").refused();
-        assert!(slot.cached(|(_, ends_at)| ends_at).is_some_and(|kept| kept.text == "2"));
+        assert!(slot.cached(Token::is_unexpired).is_some_and(|kept| kept.text == "2"));
         bearer("2").refused();
-        assert!(slot.cached(|(_, ends_at)| ends_at).is_none());
+        assert!(slot.cached(Token::is_unexpired).is_none());
     }
 }
