@@ -8,7 +8,7 @@
 mod exchange;
 mod forwarding;
 
-use std::{future::pending, mem, pin::pin, time::Duration};
+use std::{collections::VecDeque, future::pending, mem, pin::pin, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{SinkExt, future::OptionFuture};
@@ -30,16 +30,19 @@ use self::forwarding::Overlap;
 use super::{
     backoff::ConnectionSummary,
     calls::{CallOutcome, Calls},
-    cursor::SkippedCursors,
+    context::StreamContext,
+    cursor::ResumePoint,
     decoding::Decoder,
     dial::{Dialed, Socket},
     intake::Intake,
     marking::Marking,
-    moderation::{Moderation, ReadPeriod},
+    moderation::Moderation,
     outgoing::OutgoingMessages,
     outlet::SessionOutput,
     protocol::FeedProtocol,
     read_limit::ReadLimiter,
+    server_values::ServerValues,
+    subscribing::{FatalRejection, Turn},
     values::Values,
 };
 
@@ -58,6 +61,8 @@ pub(super) enum ConnectionEnd {
     /// A reconnect was requested, for this reason.
     ReconnectRequested(String),
     Lost(Error),
+    /// The server closed it with one of the codes after which the session must give up.
+    Fatal(Error),
 }
 
 /// What a connection is opened with, besides its socket.
@@ -65,12 +70,10 @@ pub(super) struct ConnectionSetup<'a> {
     pub(super) spec: &'a FeedSpec,
     pub(super) client: Client<'a>,
     pub(super) outlet: &'a SessionOutput,
-    pub(super) skipped: SkippedCursors,
+    pub(super) context: &'a StreamContext,
+    pub(super) resume_point: ResumePoint,
     /// False if the server has carried the subscriptions over from another connection.
     pub(super) subscribes: bool,
-    /// The receive times of committed messages, if answers wait for them.
-    pub(super) commits: Option<broadcast::Receiver<Vec<u64>>>,
-    pub(super) read_period: ReadPeriod,
 }
 
 /// One connection and the subscription on it.
@@ -82,11 +85,16 @@ pub(super) struct Connection<'a> {
     values: Values,
     /// Taken while the connection is read, like `commits`.
     calls: Option<Box<Calls<'a>>>,
+    /// The receive times of committed messages, if answers wait for them.
     commits: Option<broadcast::Receiver<Vec<u64>>>,
     /// Set until the connection has replaced its predecessor.
     overlap: Option<Overlap>,
     /// The marks that have not been forwarded yet, each with the number of unforwarded frames that precede it.
     marks: Vec<(usize, Mark)>,
+    /// The marks that have no place among the frames yet, each with the message that was incomplete when it arrived.
+    waiting_marks: VecDeque<(Option<u64>, Mark)>,
+    /// The server's last rejection, safe to display.
+    last_rejection: String,
     /// The server's first announcement of a disconnect.
     announcement: watch::Sender<Option<Bytes>>,
     bearer: Option<Bearer>,
@@ -94,6 +102,7 @@ pub(super) struct Connection<'a> {
     inflow: ReadLimiter,
     moderation: Moderation,
     spec: &'a FeedSpec,
+    context: &'a StreamContext,
     pub(super) subscription: u64,
     outlet: &'a SessionOutput,
     /// When the dial began.
@@ -129,10 +138,12 @@ impl<'a> Connection<'a> {
     pub(super) fn new(dialed: Dialed, setup: ConnectionSetup<'a>) -> Self {
         let now = Instant::now();
         let Dialed { socket, outgoing, values, decoder, bearer, began } = dialed;
-        let ConnectionSetup { spec, client, outlet, skipped, subscribes, commits, read_period } = setup;
+        let ConnectionSetup { spec, client, outlet, context, resume_point, subscribes } = setup;
+        let commits = context.commits.as_ref().map(broadcast::Sender::subscribe);
         let calls = values.calls().next().map(|_| Box::new(Calls::new(&values, client, subscribes, now)));
-        let mut protocol = FeedProtocol::new(spec, subscribes, now);
-        let mut intake = Intake::new(&spec.rules, skipped);
+        let mut protocol = FeedProtocol::new(spec, &context.options, subscribes, now);
+        let mut intake = Intake::new(spec, &context.options, resume_point);
+        protocol.server_values = ServerValues::used_by(outgoing.templates().chain(values.templates()));
         protocol.has_calls = calls.as_ref().is_some_and(|calls| calls.follow_greeting());
         protocol.marking = Marking::new(spec, outlet.mark_origin().unwrap_or(now));
         intake.answers_after_commit = commits.is_some();
@@ -146,12 +157,15 @@ impl<'a> Connection<'a> {
             commits,
             overlap: None,
             marks: Vec::new(),
+            waiting_marks: VecDeque::new(),
+            last_rejection: String::new(),
             announcement: watch::Sender::new(None),
             bearer,
             protocol,
             inflow: ReadLimiter::new(spec.received_per_second_max, now),
-            moderation: Moderation::new(read_period),
+            moderation: Moderation::new(context.read_period.clone()),
             spec,
+            context,
             subscription: rand::random(),
             outlet,
             dialed_at: began,
@@ -185,14 +199,12 @@ impl<'a> Connection<'a> {
     ) -> (ConnectionEnd, Option<ConnectionSummary>) {
         asked.mark_unchanged();
         let end = self.read(asked, replaced).await.unwrap_or_else(|| {
-            ConnectionEnd::ReconnectRequested(
-                "the server announced a disconnect, and a new connection has taken over".into(),
-            )
+            ConnectionEnd::ReconnectRequested("the server announced a disconnect, so the connection is replaced".into())
         });
         match &end {
             ConnectionEnd::Stopped | ConnectionEnd::ReconnectRequested(_) => self.send_close().await,
             // Flush the reply to a close frame, which tungstenite has queued.
-            ConnectionEnd::Lost(_) => {
+            ConnectionEnd::Lost(_) | ConnectionEnd::Fatal(_) => {
                 let _ = timeout(CLOSE_TIMEOUT, self.socket.flush()).await;
             }
         }
@@ -202,6 +214,7 @@ impl<'a> Connection<'a> {
             let _ = timeout(DRAIN_TIMEOUT, Box::pin(self.read(&mut never, &CancellationToken::new()))).await;
         }
         self.publish();
+        self.outlet.show_warning(String::new());
         // Kept only for a probe.
         if self.outlet.sent.receiver_count() > 0 {
             self.outlet.sent.send_replace(mem::take(&mut self.values.sent));
@@ -234,7 +247,7 @@ impl<'a> Connection<'a> {
             }
             let overlap_ends_at = self.extend_overlap();
             if let Some(error) = end {
-                break Some(ConnectionEnd::Lost(error));
+                break Some(self.lost(error));
             }
             self.read_at = self.read_at.max(self.inflow.read(mem::take(&mut self.polled), Instant::now()));
             let send_at = self.protocol.next_send_at().filter(|_| self.unflushed_since.is_none());
@@ -279,6 +292,14 @@ impl<'a> Connection<'a> {
         end
     }
 
+    fn lost(&self, error: Error) -> ConnectionEnd {
+        let fatal_codes = &self.context.options.connection.fatal_close_codes;
+        match self.socket.get_ref().closed() {
+            Some((code, _)) if fatal_codes.iter().any(|codes| codes.contains(&code)) => ConnectionEnd::Fatal(error),
+            _ => ConnectionEnd::Lost(error),
+        }
+    }
+
     /// Notes that every subscription message has been flushed, and acknowledged where that is required.
     fn subscribed(&mut self) {
         let now = Instant::now();
@@ -320,6 +341,29 @@ impl<'a> Connection<'a> {
             status.last_message_ms = last_message_ms;
             is_news
         });
+        if self.spec.rules.cursor.is_some() {
+            self.outlet.cursor_setback.send_modify(|known| *known = self.intake.cursors.setback.max(*known));
+        }
+    }
+
+    /// Runs the timers of symbols and of a replay, and shows their problems in the status.
+    fn review(&mut self, now: Instant) -> Result<(), FatalRejection> {
+        let mut turn = Turn::default();
+        if self.context.options.symbols.silence_ms > 0 {
+            let report = self.context.report.as_ref().map(|report| report.borrow().clone());
+            turn = Turn::of(report.as_deref(), wall_ms(), self.spec.keep_alive.quiet_hours.contains(wall_ms()));
+        }
+        self.protocol.subscriber.review(now, turn)?;
+        if self.is_subscribed {
+            self.intake.review_replay(now);
+        }
+        // During an overlap, the status describes the predecessor.
+        if self.is_open {
+            let mut warnings = self.protocol.subscriber.warnings(&self.last_rejection);
+            warnings.extend(self.spec.rules.cursor.as_ref().and_then(|spec| self.intake.cursors.warning(spec)));
+            self.outlet.show_warning(warnings.join("; "));
+        }
+        Ok(())
     }
 
     /// Runs the timers: pings, dead peer detection and the idle timeout.
@@ -334,6 +378,9 @@ impl<'a> Connection<'a> {
         let ping_ms = self.spec.ping_interval_ms;
         let pong_ms = self.spec.pong_timeout_ms;
         let idle_ms = self.spec.idle_timeout_ms;
+        if self.review(now).is_err() {
+            return Some(self.rejected());
+        }
         if let Some(error) = self.protocol.overdue(now) {
             return Some(error);
         }

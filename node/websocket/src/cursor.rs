@@ -2,50 +2,131 @@
 //!
 //! The replay must begin with a message that is already in the topic: the merge takes that as proof that nothing is missing.
 
-use std::ops::Range;
+use std::collections::BTreeSet;
 
-use twinfeed_model::{feed_url::Endpoint, spec::CursorSpec};
+use twinfeed_model::{
+    feed_url::Endpoint,
+    frame::EndKind,
+    rule_keys::{CURSOR_FIELD, CURSOR_REWIND},
+    spec::CursorSpec,
+};
+use twinfeed_net::Error;
 
-use super::escaping::percent_encoded;
+use super::{escaping::percent_encoded, replay::ReplayStart};
+
+/// This many messages without a cursor may be a greeting and acknowledgements. The merge allows as many.
+const PREAMBLE_MESSAGES_MAX: u64 = 8;
+/// The statuses with which servers refuse a cursor that is too old or not theirs.
+const REFUSAL_STATUSES: [u16; 4] = [400, 410, 416, 422];
 
 /// What to ask the server for, and which part of its replay to skip.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub(super) struct ResumePoint {
     pub(super) value: Option<String>,
-    pub(super) skipped: SkippedCursors,
+    pub(super) replay: ReplayStart,
+    /// The most that the stream's cursors are known to have gone back.
+    pub(super) setback: u128,
 }
 
-/// The cursors at the start of a replay that are too old for the merge to recognise.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct SkippedCursors(Range<u128>);
-
 impl ResumePoint {
-    /// `committed` has the cursors of the last records, oldest first.
-    pub(super) fn after(committed: &[String], spec: &CursorSpec) -> Self {
-        let Some(last) = committed.last() else { return Self { value: spec.initial.clone(), ..Self::default() } };
+    /// Asks for this cursor as it is, and skips nothing.
+    pub(super) fn at(value: Option<String>) -> Self {
+        Self { value, ..Self::default() }
+    }
+
+    /// `committed` has the cursors of the last records, oldest first. `setback` is what earlier connections have seen.
+    pub(super) fn after(committed: &[String], spec: &CursorSpec, setback: u128) -> Self {
+        let Some(last) = committed.last() else { return Self::at(spec.initial.clone()) };
         let Some(number) = integer(last) else {
             // Some servers send only what follows the cursor, so ask for the one before the last.
-            let before = committed.iter().rfind(|cursor| *cursor != last).unwrap_or(last);
-            return Self { value: Some(before.clone()), ..Self::default() };
+            return Self::at(Some(committed.iter().rfind(|cursor| *cursor != last).unwrap_or(last).clone()));
         };
-        let from = number.saturating_sub(spec.rewind.into());
-        let oldest = committed.iter().filter_map(|cursor| integer(cursor)).min().unwrap_or(number);
-        Self { value: Some(from.to_string()), skipped: SkippedCursors(from..oldest) }
+        let numbers = || committed.iter().filter_map(|cursor| integer(cursor));
+        let mut seen = SeenCursors::new(setback);
+        numbers().for_each(|number| seen.note_integer(number));
+        let oldest = numbers().min().unwrap_or(number);
+        let mut from = number.saturating_sub(spec.rewind.into());
+        let mut withheld = BTreeSet::new();
+        if seen.exceeds_rewind(spec) {
+            // A missed message may have a lower cursor than any that is requested. Going further back probably fetches
+            // it, but proves nothing. So the written messages are kept from the merge, which then reports a gap.
+            from = from.min(number.saturating_sub(seen.setback.saturating_mul(2)).max(oldest));
+            withheld = numbers().collect();
+        }
+        Self { value: Some(from.to_string()), replay: ReplayStart::new(from, oldest, withheld), setback: seen.setback }
     }
 }
 
-impl SkippedCursors {
-    /// Returns whether to skip a message. The first cursor outside the range ends the skipping: a lower one may mean that
-    /// the server has restarted its numbers.
-    #[inline]
-    pub(super) fn skip(&mut self, spec: &CursorSpec, message: &[u8]) -> bool {
-        let Some(cursor) = Some(message).filter(|_| !self.0.is_empty()).and_then(|it| spec.of(it)) else {
-            return false;
-        };
-        if !integer(&cursor).is_some_and(|number| self.0.contains(&number)) {
-            *self = Self::default();
+/// What a series of messages shows about their cursors.
+#[derive(Debug, Default)]
+pub(super) struct SeenCursors {
+    messages: u64,
+    has_cursor: bool,
+    highest: u128,
+    /// The most that a cursor was below an earlier one.
+    pub(super) setback: u128,
+}
+
+impl SeenCursors {
+    pub(super) fn new(setback: u128) -> Self {
+        Self { setback, ..Self::default() }
+    }
+
+    /// Notes the cursor of a message that is passed on.
+    pub(super) fn note(&mut self, cursor: MessageCursor) {
+        self.messages += 1;
+        self.has_cursor |= cursor != MessageCursor::Missing;
+        if let MessageCursor::Integer(number) = cursor {
+            self.note_integer(number);
         }
-        !self.0.is_empty()
+    }
+
+    fn note_integer(&mut self, number: u128) {
+        self.highest = self.highest.max(number);
+        self.setback = self.setback.max(self.highest - number);
+    }
+
+    fn exceeds_rewind(&self, spec: &CursorSpec) -> bool {
+        self.setback > 0 && self.setback >= spec.rewind.into()
+    }
+
+    /// Returns why a replay could not be relied on, if there is a reason.
+    pub(super) fn warning(&self, spec: &CursorSpec) -> Option<String> {
+        let Self { setback, .. } = self;
+        if !self.has_cursor && self.messages > PREAMBLE_MESSAGES_MAX {
+            return Some(format!(
+                "no message has a cursor at {}, so an outage cannot be replayed; check {CURSOR_FIELD}",
+                spec.field
+            ));
+        }
+        self.exceeds_rewind(spec).then(|| {
+            format!(
+                "the cursor does not always grow, so an outage is reported as a gap; set {CURSOR_REWIND} well above \
+                 {setback}, the most that it went back"
+            )
+        })
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MessageCursor {
+    Missing,
+    Text,
+    Integer(u128),
+}
+
+impl MessageCursor {
+    pub(super) fn of(message: &[u8], spec: &CursorSpec) -> Self {
+        spec.of(message).map_or(Self::Missing, |cursor| integer(&cursor).map_or(Self::Text, Self::Integer))
+    }
+}
+
+/// Returns whether the server may have failed an attempt because of its cursor.
+pub(super) fn may_refuse_cursor(error: &Error) -> bool {
+    match error {
+        Error::NotUpgraded(refusal) => REFUSAL_STATUSES.contains(&refusal.status),
+        Error::Ended { kind: EndKind::Rejected | EndKind::Closed, why } => why.to_lowercase().contains("cursor"),
+        _ => false,
     }
 }
 
@@ -61,7 +142,7 @@ pub(super) fn set_parameter(endpoint: &mut Endpoint, name: &str, value: &str) {
 
 /// Parses a cursor that would be written the same way again, so not one with leading zeros.
 fn integer(cursor: &str) -> Option<u128> {
-    cursor.parse().ok().filter(|number: &u128| number.to_string() == cursor)
+    cursor.parse().ok().filter(|_| cursor == "0" || !cursor.starts_with(['0', '+']))
 }
 
 #[cfg(test)]
@@ -79,7 +160,7 @@ mod tests {
     }
 
     fn after(committed: &[&str], rewind: u64) -> ResumePoint {
-        ResumePoint::after(&committed.iter().map(|cursor| (*cursor).to_owned()).collect::<Vec<_>>(), &spec(rewind))
+        ResumePoint::after(&committed.iter().map(|cursor| (*cursor).to_owned()).collect::<Vec<_>>(), &spec(rewind), 0)
     }
 
     #[test]
@@ -91,22 +172,11 @@ mod tests {
             (&["a", "b", "c", "c"], 1, "b"),
             (&["007", "009"], 1, "007"),
             (&["only"], 1, "only"),
+            (&["10", "90", "80", "95"], 1, "75"),
+            (&["10", "90", "80", "95"], 11, "84"),
         ] {
             assert_eq!(after(committed, rewind).value.as_deref(), Some(expected), "{committed:?}");
         }
-    }
-
-    #[test]
-    fn only_the_old_start_of_a_replay_is_skipped() {
-        let skips = |messages: &[&str]| {
-            let mut skipped = after(&["90", "100"], 50).skipped;
-            messages.iter().map(|message| skipped.skip(&spec(50), message.as_bytes())).collect::<Vec<_>>()
-        };
-        assert_eq!(
-            skips(&["{}", r#"{"c":50}"#, r#"{"c":89}"#, r#"{"c":90}"#, r#"{"c":60}"#]),
-            [false, true, true, false, false]
-        );
-        assert_eq!(skips(&[r#"{"c":1}"#, r#"{"c":60}"#]), [false, false], "the server has restarted its numbers");
     }
 
     #[test]

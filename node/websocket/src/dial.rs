@@ -12,7 +12,7 @@ use tokio_tungstenite::{
 use twinfeed_model::{
     feed_url::{Endpoint, FeedUrl},
     frame::EndKind,
-    spec::FeedSpec,
+    spec::{FeedOptions, FeedSpec},
 };
 use twinfeed_net::{Bearer, Bytestream, Client, DialOptions, DialStage, Error, response::exchange, with_timeout};
 use twinfeed_runtime::clock::wall_ns;
@@ -35,6 +35,8 @@ use super::{
 const READ_BUFFER_BYTES: usize = 2 * 1024;
 /// Only pings, pongs and subscription messages are written. Pongs that do not fit are dropped.
 const WRITE_BUFFER_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// How much older than `twinfeed.websocket.age.max.ms` a connection can get: its turn to reconnect comes once a minute.
+const AGE_OVERRUN: Duration = Duration::from_secs(60);
 
 /// Returns the client for a connector's connections and requests.
 pub(super) fn client_for<'a>(options: &'a DialOptions, spec: &'a FeedSpec) -> Client<'a> {
@@ -51,6 +53,7 @@ pub(super) type Socket = WebSocketStream<FloodGuard<Box<dyn Bytestream>>>;
 pub(super) struct DialTarget<'a> {
     pub(super) url: &'a FeedUrl,
     pub(super) spec: &'a FeedSpec,
+    pub(super) feed_options: &'a FeedOptions,
     pub(super) cursor: Option<&'a str>,
     /// A URL that the server has announced. It is treated as a redirect from `url`.
     pub(super) announced: Option<&'a str>,
@@ -95,12 +98,22 @@ async fn limited_host(target: DialTarget<'_>, options: &DialOptions) -> Result<S
     Ok(format!("{}:{}", endpoint.host.to_ascii_lowercase(), endpoint.port))
 }
 
+/// Returns for how long a new connection is meant to stay open; zero if its age has no limit.
+fn planned_age(spec: &FeedSpec) -> Duration {
+    match spec.keep_alive.age_ms_max {
+        0 => Duration::ZERO,
+        age_ms_max => Duration::from_millis(age_ms_max) + AGE_OVERRUN,
+    }
+}
+
 /// Connects with the cached token, and retries once with a new one if the server rejects it.
 async fn open_authenticated(target: DialTarget<'_>, options: &DialOptions, host: &str) -> Result<Dialed, Error> {
     let mut is_again = false;
     loop {
         let bearer = match &target.spec.login.oauth2 {
-            Some(oauth2) => Some(options.bearer(oauth2, client_for(options, target.spec)).await?),
+            Some(oauth2) => {
+                Some(options.bearer_for(planned_age(target.spec), oauth2, client_for(options, target.spec)).await?)
+            }
             None => None,
         };
         let token = bearer.as_ref().map(|bearer| bearer.text.as_str());
@@ -123,7 +136,7 @@ async fn open(target: DialTarget<'_>, options: &DialOptions, host: &str) -> Resu
     let spec = target.spec;
     let mut values = Values::new(&spec.rules.variables, options.secret_reader()).await?;
     values.cursor = target.cursor.map(str::to_owned);
-    let outgoing = OutgoingMessages::resolve(spec, &mut values, options.secret_reader()).await?;
+    let outgoing = OutgoingMessages::resolve(spec, target.feed_options, &mut values, options.secret_reader()).await?;
     let decoder = Decoder::new(spec, options.secret_reader()).await?;
     if let Err(failure) = call_before_connecting(&mut values, client_for(options, spec)).await {
         if let Some(wait) = failure.retry_after {
@@ -136,7 +149,7 @@ async fn open(target: DialTarget<'_>, options: &DialOptions, host: &str) -> Resu
 }
 
 async fn upgrade(target: DialTarget<'_>, options: &DialOptions, values: &mut Values) -> Result<Socket, Error> {
-    let DialTarget { url, spec, cursor, announced } = target;
+    let DialTarget { url, spec, cursor, announced, .. } = target;
     let mut moment = values.at(wall_ns());
     let home = moment.resolve(&url.text, Place::Url, options.secret_reader()).await?;
     let mut home = Endpoint::parse(&home).map_err(|_| Error::invalid_url(url))?;

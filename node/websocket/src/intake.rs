@@ -1,18 +1,21 @@
-//! Turns the decoded messages of a connection into the frames for the merge: splits lists, lets `protocol` take the
-//! control messages, names channels, skips the start of a replay, and filters. Pure. `connection` owns it.
+//! Turns the decoded messages of a connection into the frames for the merge: splits at a delimiter and splits lists, lets
+//! `protocol` take the control messages, names channels, skips the start of a replay, and filters. Pure. `connection` owns it.
 
 use bytes::Bytes;
+use tokio::time::Instant;
 use twinfeed_model::{
     frame::{Frame, FrameKind},
-    spec::FeedRules,
+    spec::{FeedOptions, FeedRules, FeedSpec},
 };
 use twinfeed_net::Error;
 
 use super::{
     channels::ChannelNames,
-    cursor::SkippedCursors,
-    lists::elements,
+    cursor::{MessageCursor, ResumePoint, SeenCursors},
+    delimiter::DelimitedMessages,
+    lists::{EnvelopeCursor, elements},
     protocol::{FeedProtocol, MessageClass},
+    replay::ReplayStart,
 };
 
 /// Messages up to this size are copied: a slice keeps the whole read buffer alive, so a backlog would use more memory
@@ -29,13 +32,17 @@ pub(super) struct ControlMessages {
     pub(super) pongs: u64,
     pub(super) greeting: Option<Bytes>,
     pub(super) announcement: Option<Bytes>,
+    /// A rejection that closes the connection, and the last one that does not.
     pub(super) rejection: Option<Bytes>,
+    pub(super) skipped_rejection: Option<Bytes>,
 }
 
 pub(super) struct Intake<'a> {
     rules: &'a FeedRules,
     channels: ChannelNames,
-    skipped: SkippedCursors,
+    delimited: Option<DelimitedMessages<'a>>,
+    pub(super) replay: ReplayStart,
+    pub(super) cursors: SeenCursors,
     /// An answer waits for the commit of its message, which is recognised by a receive time of its own.
     pub(super) answers_after_commit: bool,
     last_received_ns: u64,
@@ -45,13 +52,48 @@ pub(super) struct Intake<'a> {
 }
 
 impl<'a> Intake<'a> {
-    pub(super) fn new(rules: &'a FeedRules, skipped: SkippedCursors) -> Self {
-        let (channels, frames, control) = Default::default();
-        Self { rules, channels, skipped, answers_after_commit: false, last_received_ns: 0, frames, control }
+    pub(super) fn new(spec: &'a FeedSpec, options: &'a FeedOptions, resume_point: ResumePoint) -> Self {
+        let delimiter = options.connection.delimiter.as_deref();
+        Self {
+            rules: &spec.rules,
+            channels: ChannelNames::default(),
+            delimited: delimiter.map(|delimiter| DelimitedMessages::new(delimiter, spec.message_bytes_max)),
+            replay: resume_point.replay,
+            cursors: SeenCursors::new(resume_point.setback),
+            answers_after_commit: false,
+            last_received_ns: 0,
+            frames: Vec::new(),
+            control: ControlMessages::default(),
+        }
+    }
+
+    /// Returns the number of the message of which only a part has arrived, if there is one.
+    pub(super) fn incomplete_message(&self) -> Option<u64> {
+        self.delimited.as_ref()?.incomplete_message()
+    }
+
+    /// Passes the held start of a replay on, if it has turned out to be new messages.
+    pub(super) fn review_replay(&mut self, now: Instant) {
+        for frame in self.replay.review(now) {
+            self.queue_data(frame);
+        }
     }
 
     #[inline]
     pub(super) fn take(&mut self, frame: Frame, protocol: &mut FeedProtocol<'_>) -> Result<(), Error> {
+        let Some(delimited) = &mut self.delimited else { return self.take_message(frame, protocol) };
+        let messages = delimited.split(&frame.payload)?;
+        self.control.count += u64::from(messages.is_empty());
+        for payload in messages {
+            // A message may span frames, so its kind must not depend on theirs.
+            let kind = if str::from_utf8(&payload).is_ok() { FrameKind::Text } else { FrameKind::Binary };
+            self.take_message(Frame { kind, payload, ..frame }, protocol)?;
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn take_message(&mut self, frame: Frame, protocol: &mut FeedProtocol<'_>) -> Result<(), Error> {
         let list = match &self.rules.messages.split {
             Some(split) => elements(&frame.payload, split)?.map(|list| (list, split.field.is_some())),
             None => None,
@@ -61,8 +103,16 @@ impl<'a> Intake<'a> {
             self.take_classified(class, frame, protocol);
             return Ok(());
         };
-        let element =
-            |payload: Bytes| Frame { kind: FrameKind::Text, payload: Bytes::copy_from_slice(&payload), ..frame };
+        let cursor = self.rules.cursor.as_ref().filter(|_| is_nested);
+        let envelope_cursor = cursor.and_then(|cursor| EnvelopeCursor::of(&frame.payload, &cursor.field));
+        let element = |bytes: Bytes| {
+            let with_cursor = envelope_cursor.as_ref().and_then(|cursor| cursor.added_to(&bytes));
+            Frame {
+                kind: FrameKind::Text,
+                payload: with_cursor.unwrap_or_else(|| Bytes::copy_from_slice(&bytes)),
+                ..frame
+            }
+        };
         // A match for one element of a longer list must not take the others with it.
         let whole = if is_nested || list.len() <= 1 { protocol.classify(&frame.payload) } else { MessageClass::Data };
         match whole {
@@ -100,6 +150,7 @@ impl<'a> Intake<'a> {
             MessageClass::Greeting => self.control.greeting = Some(Bytes::copy_from_slice(&frame.payload)),
             MessageClass::Announcement => self.control.announcement = Some(frame.payload),
             MessageClass::Rejection => return self.control.rejection = Some(frame.payload),
+            MessageClass::SkippedRejection => self.control.skipped_rejection = Some(frame.payload),
             MessageClass::Heartbeat => self.control.has_heartbeat = true,
             MessageClass::Pong => self.control.pongs += 1,
             MessageClass::Control => {}
@@ -116,12 +167,29 @@ impl<'a> Intake<'a> {
         } else if frame.payload.len() <= COPIED_BYTES_MAX && messages.split.is_none() {
             frame.payload = Bytes::copy_from_slice(&frame.payload);
         }
-        let is_old = cursor.as_ref().is_some_and(|spec| self.skipped.skip(spec, &frame.payload));
-        if is_old || messages.filter.as_ref().is_some_and(|filter| !filter.is(&frame.payload)) {
+        let replayed = cursor.as_ref().filter(|_| self.replay.is_under_way());
+        let kept = match replayed.map(|spec| MessageCursor::of(&frame.payload, spec)) {
+            Some(MessageCursor::Integer(cursor)) => self.replay.take(cursor, frame),
+            _ => Some(frame),
+        };
+        let received_ns = kept.and_then(|frame| self.queue_data(frame));
+        if received_ns.is_none() {
             // The feed is alive, although nothing is written.
             self.control.count += 1;
             self.control.has_heartbeat = true;
+        }
+        received_ns
+    }
+
+    /// Queues a message unless the filter drops it, and then returns its receive time.
+    #[inline]
+    fn queue_data(&mut self, mut frame: Frame) -> Option<u64> {
+        let FeedRules { messages, cursor, .. } = self.rules;
+        if messages.filter.as_ref().is_some_and(|filter| !filter.is(&frame.payload)) {
             return None;
+        }
+        if let Some(spec) = cursor {
+            self.cursors.note(MessageCursor::of(&frame.payload, spec));
         }
         if self.answers_after_commit {
             frame.received_at_ns = frame.received_at_ns.max(self.last_received_ns + 1);

@@ -3,9 +3,10 @@
 //! describes it. It never decides what is a duplicate, and knows neither Kafka nor Raft.
 //!
 //! `dial` opens a connection through `twinfeed_net`, which also limits the rate of dials and supplies tokens, with the
-//! `values` of its templates. `connection` subscribes as `protocol` directs, and reads through `guard`, `decoding` and
-//! `intake` until the end, as often as `moderation` allows. `session` reconnects with `backoff`, from a `cursor`, or ahead of
-//! an announced disconnect (`renewal`). `marking` turns the answers to pings into marks, which follow the frames into the inbox.
+//! `values` of its templates. `connection` subscribes as `protocol` and `subscribing` direct, and reads through `guard`,
+//! `decoding` and `intake` until the end, as often as `moderation` allows. `session` reconnects with `backoff`, from a `cursor`
+//! (whose `replay` may begin too early), or ahead of an announced disconnect (`renewal`).
+//! `marking` turns the answers to pings into marks, which follow the frames into the inbox.
 //! `backfill` fetches missed messages from an archive.
 
 mod backfill;
@@ -17,6 +18,7 @@ mod context;
 mod cursor;
 mod decoding;
 mod deflate;
+mod delimiter;
 mod deprecated;
 mod dial;
 mod escaping;
@@ -33,10 +35,13 @@ mod read_ahead;
 mod read_limit;
 mod redirect;
 mod renewal;
+mod replay;
 mod scan;
 mod send_limit;
+mod server_values;
 mod session;
 mod signing;
+mod subscribing;
 mod upgrade;
 mod values;
 mod websocket_error;

@@ -101,7 +101,7 @@ impl Marking {
     }
 
     /// Used for times that become `Subscribed` marks, which must not be early.
-    fn rounded_up_ms(&self, at: Instant) -> u64 {
+    pub(super) fn rounded_up_ms(&self, at: Instant) -> u64 {
         at.saturating_duration_since(self.origin).as_nanos().div_ceil(1_000_000) as u64
     }
 }

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use twinfeed_model::{
     frame::{EndKind, FeedEvent, Frame},
-    report::SubscriptionReport,
+    report::{SubscriptionReport, WARNING_PREFIX},
     spec::FeedSpec,
 };
 use twinfeed_net::{Error, Redactor};
@@ -73,6 +73,33 @@ pub(super) enum Problem {
     SideTask,
 }
 
+/// The texts from which the status's `last_error` is built.
+#[derive(Debug)]
+pub(super) struct ShownProblems {
+    problem: Problem,
+    text: String,
+    /// What the open connection does not deliver, such as a rejected symbol.
+    warning: String,
+}
+
+impl Default for ShownProblems {
+    fn default() -> Self {
+        Self { problem: Problem::Connection, text: String::new(), warning: String::new() }
+    }
+}
+
+impl ShownProblems {
+    /// A warning hides the error of an earlier connection, because it is about the present one.
+    fn last_error(&self) -> String {
+        let Self { problem, text, warning } = self;
+        match problem {
+            _ if warning.is_empty() => text.clone(),
+            Problem::SideTask if !text.is_empty() => format!("{WARNING_PREFIX}{warning}; {text}"),
+            _ => format!("{WARNING_PREFIX}{warning}"),
+        }
+    }
+}
+
 /// The sending side of a session's inbox.
 #[derive(Debug)]
 pub(super) enum EventSender {
@@ -89,7 +116,7 @@ pub(super) enum EventSender {
 pub(super) struct SessionOutput {
     pub(super) events: EventSender,
     pub(super) status: watch::Sender<SubscriptionReport>,
-    pub(super) problem: watch::Sender<Problem>,
+    pub(super) shown: watch::Sender<ShownProblems>,
     pub(super) stop: CancellationToken,
     /// Notified when the writer wants a mark from the open connection.
     pub(super) ping_requests: Arc<Notify>,
@@ -97,6 +124,8 @@ pub(super) struct SessionOutput {
     pub(super) url: String,
     /// The cursor of the last message that was sent to the writer.
     pub(super) cursor: watch::Sender<Option<String>>,
+    /// The most that a cursor of this session's connections was below an earlier one.
+    pub(super) cursor_setback: watch::Sender<u128>,
     pub(super) sent: watch::Sender<Redactor>,
     pub(super) last_failure: watch::Sender<Option<FailureCause>>,
 }
@@ -154,13 +183,33 @@ impl SessionOutput {
 
     /// Shows a problem in the status. Returns false if the status showed it already.
     pub(super) fn show(&self, problem: Problem, text: &str) -> bool {
-        self.problem.send_replace(problem);
-        self.status.send_if_modified(|status| std::mem::replace(&mut status.last_error, text.to_owned()) != text)
+        self.shown.send_modify(|shown| {
+            shown.problem = problem;
+            text.clone_into(&mut shown.text);
+        });
+        self.update_last_error()
+    }
+
+    /// Shows what the open connection does not deliver. An empty text removes the warning.
+    pub(super) fn show_warning(&self, warning: String) {
+        if self.shown.borrow().warning == warning {
+            return;
+        }
+        if !warning.is_empty() {
+            warn!(target: LOG_TARGET, url = %self.url, reason = warning, "the subscription has a warning");
+        }
+        self.shown.send_modify(|shown| shown.warning = warning);
+        self.update_last_error();
+    }
+
+    fn update_last_error(&self) -> bool {
+        let text = self.shown.borrow().last_error();
+        self.status.send_if_modified(|status| std::mem::replace(&mut status.last_error, text.clone()) != text)
     }
 
     /// Removes the problem from the status if it is of this kind.
     fn clear(&self, problem: Problem) {
-        if *self.problem.borrow() == problem {
+        if self.shown.borrow().problem == problem {
             self.show(problem, "");
         }
     }
@@ -186,7 +235,7 @@ impl SessionOutput {
 
     pub(super) async fn closed(&self, subscription: u64, kind: EndKind, reason: String) -> bool {
         warn!(target: LOG_TARGET, url = %self.url, subscription, reason, "subscription ended");
-        self.problem.send_replace(Problem::Connection);
+        self.shown.send_replace(ShownProblems { text: reason.clone(), ..ShownProblems::default() });
         self.status.send_modify(|status| {
             status.connected = false;
             status.reconnects += 1;
@@ -199,6 +248,13 @@ impl SessionOutput {
         warn!(target: LOG_TARGET, url = %self.url, reason, "gave up on the subscription");
         self.status.send_modify(|status| status.gave_up = Some(reason.clone()));
         self.send(FeedEvent::GaveUp { reason }).await;
+    }
+
+    /// Reports that the next connection leaves out the cursor. The status still has the server's refusal.
+    pub(super) fn report_refused_cursor(&self) {
+        let refusal = self.shown.borrow().text.clone();
+        warn!(target: LOG_TARGET, url = %self.url, reason = refusal, "connecting without the cursor");
+        self.show(Problem::Connection, &format!("the cursor was left out after the server refused it: {refusal}"));
     }
 
     /// Reports a wait because the other subscription holds the only session that the server allows.

@@ -4,7 +4,6 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    ops::Range,
     time::Duration,
 };
 
@@ -12,7 +11,8 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use twinfeed_model::{
     frame::EndKind,
-    spec::{FeedRules, FeedSpec, HandshakeSpec, KeepAliveSpec},
+    spec::{FeedOptions, FeedRules, FeedSpec, HandshakeSpec, KeepAliveSpec},
+    template::ServerMessages,
 };
 use twinfeed_net::{DialStage, Error};
 use twinfeed_writer::marks::Confirmation;
@@ -20,6 +20,8 @@ use twinfeed_writer::marks::Confirmation;
 use super::{
     marking::{Marking, PingKind, confirmation},
     send_limit::SendLimiter,
+    server_values::ServerValues,
+    subscribing::{FatalRejection, Subscriber},
 };
 
 /// Maximum number of messages, and of their bytes, that wait to be answered. Beyond that the oldest get no answer.
@@ -44,6 +46,8 @@ pub(super) enum MessageClass {
     Announcement,
     /// The server rejects the subscription.
     Rejection,
+    /// The server rejects a part of the subscription, and the connection stays open.
+    SkippedRejection,
 }
 
 /// A message to send.
@@ -54,6 +58,12 @@ pub(super) enum DueMessage {
     TextPing,
     /// The subscription message at this position.
     Subscription(usize),
+    /// The message number `id` of the template that subscribes to symbols, or of the one that unsubscribes.
+    Symbols {
+        symbols: Vec<String>,
+        id: usize,
+        unsubscribes: bool,
+    },
     /// The answer to this message.
     Answer(Bytes),
 }
@@ -64,7 +74,6 @@ enum Awaited {
     Greeting,
     /// The HTTP calls that follow the greeting.
     Calls,
-    Ack,
 }
 
 /// Protocol state of one connection.
@@ -73,10 +82,9 @@ pub(super) struct FeedProtocol<'a> {
     keep_alive: &'a KeepAliveSpec,
     rules: &'a FeedRules,
     pong_timeout_ms: u64,
-    /// Subscription messages that are still to be sent.
-    messages: Range<usize>,
-    /// Number of those messages that need an acknowledgement.
-    acks_left: usize,
+    pub(super) subscriber: Subscriber<'a>,
+    pub(super) server_values: ServerValues,
+    /// What the first subscription message waits for.
     awaited: Awaited,
     /// HTTP calls follow the greeting.
     pub(super) has_calls: bool,
@@ -100,7 +108,7 @@ pub(super) struct FeedProtocol<'a> {
 
 impl<'a> FeedProtocol<'a> {
     /// Without `subscribes`, no subscription message is sent.
-    pub(super) fn new(feed: &'a FeedSpec, subscribes: bool, now: Instant) -> Self {
+    pub(super) fn new(feed: &'a FeedSpec, options: &'a FeedOptions, subscribes: bool, now: Instant) -> Self {
         let spec = &feed.conversation;
         let keep_alive = &feed.keep_alive;
         // A server that carries subscriptions over from another connection acknowledges none of them.
@@ -110,9 +118,9 @@ impl<'a> FeedProtocol<'a> {
             keep_alive,
             pong_timeout_ms: feed.pong_timeout_ms,
             rules: &feed.rules,
-            messages: 0..if subscribes { feed.subscription_messages.len() } else { 0 },
+            subscriber: Subscriber::new(feed, options, subscribes, now),
+            server_values: ServerValues::default(),
             has_calls: false,
-            acks_left: spec.acks,
             awaited: if spec.greeting.is_some() { Awaited::Greeting } else { Awaited::Nothing },
             awaited_since: now,
             pings: false,
@@ -134,7 +142,7 @@ impl<'a> FeedProtocol<'a> {
 
     /// Returns true once every subscription message has been sent, and acknowledged where that is required.
     pub(super) fn is_subscribed(&self) -> bool {
-        self.awaited == Awaited::Nothing && self.messages.is_empty()
+        self.awaited == Awaited::Nothing && self.subscriber.is_complete()
     }
 
     /// Returns true unless a greeting is still expected.
@@ -179,12 +187,17 @@ impl<'a> FeedProtocol<'a> {
 
     /// Returns when the next message is due, or `None` if there is nothing to send.
     pub(super) fn next_send_at(&self) -> Option<Instant> {
-        let has_message = self.awaited == Awaited::Nothing && !self.messages.is_empty();
-        if self.pings || !self.questions.is_empty() || has_message {
+        if self.pings || !self.questions.is_empty() {
             return Some(self.pace.free_at());
         }
         let requested_at = self.requested_ping().map(|(_, at)| at);
-        self.ping_at().into_iter().chain(requested_at).min().map(|at| at.max(self.pace.free_at()))
+        let times = [self.subscription_at(), self.ping_at(), requested_at];
+        times.into_iter().flatten().min().map(|at| at.max(self.pace.free_at()))
+    }
+
+    /// Returns when the next subscription message is due.
+    fn subscription_at(&self) -> Option<Instant> {
+        self.subscriber.due_at().filter(|_| self.awaited == Awaited::Nothing)
     }
 
     /// Returns the ping that has been requested for a mark. It waits for an expected greeting.
@@ -214,19 +227,13 @@ impl<'a> FeedProtocol<'a> {
             return self.text_ping(now);
         }
         // A requested ping comes last: under a low rate limit, such pings could otherwise take every slot.
-        if self.awaited != Awaited::Nothing || self.messages.is_empty() {
+        if self.subscription_at().is_none_or(|at| at > now) {
             return match self.requested_ping()? {
                 (PingKind::WebSocket, _) => Some(DueMessage::Ping(self.marking.ping_sent(now))),
                 (PingKind::Text, _) => self.text_ping(now),
             };
         }
-        let message = self.messages.next()?;
-        if self.acks_left > 0 {
-            self.acks_left -= 1;
-            self.awaited = Awaited::Ack;
-            self.awaited_since = now;
-        }
-        Some(DueMessage::Subscription(message))
+        self.subscriber.next(now)
     }
 
     fn text_ping(&mut self, now: Instant) -> Option<DueMessage> {
@@ -241,8 +248,12 @@ impl<'a> FeedProtocol<'a> {
     /// Classifies a message from the server and updates the state.
     pub(super) fn classify(&mut self, message: &[u8]) -> MessageClass {
         let HandshakeSpec { greeting, ack, reject, .. } = self.spec;
+        self.server_values.note(ServerMessages::All, message);
         if reject.as_ref().is_some_and(|reject| reject.is(message)) {
-            return MessageClass::Rejection;
+            return match self.subscriber.rejected(message) {
+                Ok(()) => MessageClass::SkippedRejection,
+                Err(FatalRejection) => MessageClass::Rejection,
+            };
         }
         if self.awaited == Awaited::Greeting && greeting.as_ref().is_some_and(|greeting| greeting.is(message)) {
             self.awaited = if self.has_calls { Awaited::Calls } else { Awaited::Nothing };
@@ -252,12 +263,15 @@ impl<'a> FeedProtocol<'a> {
             return MessageClass::Announcement;
         }
         if ack.as_ref().is_some_and(|ack| ack.is(message)) {
-            if self.awaited == Awaited::Ack {
-                self.awaited = Awaited::Nothing;
-            }
+            self.server_values.note(ServerMessages::Acknowledgements, message);
+            self.subscriber.acknowledged(message);
             return MessageClass::Ack;
         }
-        self.classify_keep_alive(message)
+        let class = self.classify_keep_alive(message);
+        if matches!(class, MessageClass::Data | MessageClass::Question) {
+            self.subscriber.delivered(message);
+        }
+        class
     }
 
     fn classify_keep_alive(&mut self, message: &[u8]) -> MessageClass {
@@ -284,6 +298,7 @@ impl<'a> FeedProtocol<'a> {
     /// Extends the deadlines by a time in which the socket was not read: replies may have arrived meanwhile.
     pub(super) fn extend_deadlines(&mut self, wait: Duration) {
         self.awaited_since += wait;
+        self.subscriber.extend_deadlines(wait);
         self.pinged_since = self.pinged_since.map(|since| since + wait);
     }
 
@@ -297,13 +312,10 @@ impl<'a> FeedProtocol<'a> {
             return Some(Error::ended(EndKind::Idle, why));
         }
         let limit_ms = self.spec.answer_timeout_ms;
-        let stage = match self.awaited {
-            Awaited::Nothing | Awaited::Calls => return None,
-            Awaited::Greeting => DialStage::Greeting,
-            Awaited::Ack => DialStage::Acknowledgement,
-        };
-        let waited_ms = now.duration_since(self.awaited_since).as_millis();
-        (waited_ms >= u128::from(limit_ms)).then_some(Error::TimedOut { stage, limit_ms })
+        if self.awaited == Awaited::Greeting && now >= self.awaited_since + Duration::from_millis(limit_ms) {
+            return Some(Error::TimedOut { stage: DialStage::Greeting, limit_ms });
+        }
+        self.subscriber.is_overdue(now).then_some(Error::TimedOut { stage: DialStage::Acknowledgement, limit_ms })
     }
 }
 
@@ -325,7 +337,8 @@ mod tests {
         let feed = feed(&[messages, ("twinfeed.websocket.messages.per.second", "5")]);
         let began = Instant::now();
         let at = |ms| began + Duration::from_millis(ms);
-        let mut protocol = FeedProtocol::new(&feed, true, began);
+        let options = FeedOptions::default();
+        let mut protocol = FeedProtocol::new(&feed, &options, true, began);
         assert_eq!(protocol.next(began), Some(DueMessage::Subscription(0)));
         protocol.ping();
         assert_eq!((protocol.next(at(274)), protocol.next_send_at()), (None, Some(at(275))));
@@ -342,7 +355,8 @@ mod tests {
         let messages = ("twinfeed.websocket.subscription.messages", r#"["0","1"]"#);
         let feed = feed(&[messages, ("twinfeed.websocket.subscription.ack.match", "=ok")]);
         let began = Instant::now();
-        let mut protocol = FeedProtocol::new(&feed, true, began);
+        let options = FeedOptions::default();
+        let mut protocol = FeedProtocol::new(&feed, &options, true, began);
         assert_eq!(protocol.classify(b"ok"), MessageClass::Ack, "an unsolicited acknowledgement");
         assert_eq!(protocol.next(began), Some(DueMessage::Subscription(0)));
         assert_eq!((protocol.next(began), protocol.classify(b"data")), (None, MessageClass::Data));
@@ -363,7 +377,8 @@ mod tests {
         ]);
         let began = Instant::now();
         let at = |seconds| began + Duration::from_secs(seconds);
-        let mut protocol = FeedProtocol::new(&feed, true, began);
+        let options = FeedOptions::default();
+        let mut protocol = FeedProtocol::new(&feed, &options, true, began);
         assert_eq!((protocol.next(at(21)), protocol.next_send_at()), (None, None), "no greeting yet");
         assert_eq!((protocol.classify(b"hello"), protocol.next_send_at()), (MessageClass::Greeting, Some(at(20))));
         assert_eq!(protocol.next(at(21)), Some(DueMessage::TextPing));

@@ -3,13 +3,17 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout_at},
+};
 use twinfeed_model::report::{Role, WriterReport};
 
 /// The longest wait for the standby's new connection. The server may have announced the end of the owner's only.
 const STANDBY_WAIT_MAX: Duration = Duration::from_secs(6);
-/// The longest further wait for a redundant stream.
-const REDUNDANT_WAIT_MAX: Duration = Duration::from_secs(7);
+/// The owner's longest wait in all, from the announcement. Slack closes a connection 10 s after announcing it, and the
+/// owner needs the rest of that time to open its new one.
+const OWNER_WAIT_MAX: Duration = Duration::from_secs(8);
 /// How long both connections are read. The messages that both deliver let the merge align the new one.
 pub(super) const OVERLAP: Duration = Duration::from_secs(1);
 /// The overlap ends early when the new connection has received this much.
@@ -18,22 +22,48 @@ pub(super) const OVERLAP_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub(super) const AGE_MIN: Duration = Duration::from_secs(2);
 /// The delay after a failed attempt, while the old connection is still open.
 pub(super) const RETRY: Duration = Duration::from_secs(2);
+/// The delay between closing a connection and opening its successor, in which the server stops counting the old one.
+pub(super) const RECONNECT_DELAY: Duration = Duration::from_millis(250);
+
+type Reports = watch::Receiver<Arc<WriterReport>>;
+
+/// Returns whether this is an owner with a second subscription.
+pub(super) fn goes_second(report: &WriterReport) -> bool {
+    report.role == Role::Owner && (report.standby.is_some() || report.stand_in.is_some())
+}
+
+/// Returns whether the other subscription would deliver what this node's subscription misses now.
+pub(super) fn is_carried_by_other(report: &WriterReport) -> bool {
+    match report.role {
+        Role::Owner => report.covered || report.local_secondary_covers() || report.lines.idle,
+        Role::Standby => report.redundant,
+    }
+}
+
+/// Waits until [`is_carried_by_other`] holds. Without a report it never does.
+pub(super) async fn wait_until_carried(report: Option<Reports>) {
+    let is_carried = match report {
+        Some(mut report) => report.wait_for(|report| is_carried_by_other(report)).await.is_ok(),
+        None => false,
+    };
+    if !is_carried {
+        std::future::pending().await
+    }
+}
 
 /// Waits until the standby has a new subscription that can carry the stream. A standby, or an owner without one, does not wait.
-pub(super) async fn wait_for_turn(report: Option<watch::Receiver<Arc<WriterReport>>>) {
-    let has_other = |it: &WriterReport| it.role == Role::Owner && (it.standby.is_some() || it.stand_in.is_some());
-    let Some(mut report) = report.filter(|report| has_other(&report.borrow())) else { return };
-    let announced = report.borrow().tally.standby_subscription();
-    let is_renewed = |report: &Arc<WriterReport>| report.tally.standby_subscription() != announced;
-    let _ = timeout(STANDBY_WAIT_MAX, report.wait_for(is_renewed)).await;
-    let is_covered = |report: &Arc<WriterReport>| report.covered || report.local_secondary_covers();
+pub(super) async fn wait_for_turn(report: Option<Reports>, announced_at: Instant) {
+    let Some(mut report) = report.filter(|report| goes_second(&report.borrow())) else { return };
+    let old_standby_subscription = report.borrow().tally.standby_subscription();
+    let is_renewed = |report: &Arc<WriterReport>| report.tally.standby_subscription() != old_standby_subscription;
+    let _ = timeout_at(announced_at + STANDBY_WAIT_MAX, report.wait_for(is_renewed)).await;
     // Without redundancy, the overlap still protects the stream.
-    let _ = timeout(REDUNDANT_WAIT_MAX, report.wait_for(is_covered)).await;
+    let _ = timeout_at(announced_at + OWNER_WAIT_MAX, wait_until_carried(Some(report))).await;
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{Instant, sleep};
+    use tokio::time::sleep;
     use twinfeed_dedup::SubscriptionId;
 
     use super::*;
@@ -55,7 +85,7 @@ mod tests {
             reports.send_replace(owner(2, true));
         };
         let turn = async {
-            wait_for_turn(Some(report)).await;
+            wait_for_turn(Some(report), start).await;
             start.elapsed()
         };
         assert_eq!(tokio::join!(turn, standby).0, Duration::from_secs(7));
@@ -65,7 +95,15 @@ mod tests {
     async fn the_owner_renews_alone_if_the_standby_keeps_its_subscription() {
         let (_reports, report) = watch::channel(owner(1, true));
         let start = Instant::now();
-        wait_for_turn(Some(report)).await;
+        wait_for_turn(Some(report), start).await;
         assert_eq!(start.elapsed(), STANDBY_WAIT_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_owner_renews_within_ten_seconds_even_if_the_stream_is_never_covered() {
+        let (_reports, report) = watch::channel(owner(1, false));
+        let start = Instant::now();
+        wait_for_turn(Some(report), start).await;
+        assert_eq!(start.elapsed(), Duration::from_secs(8));
     }
 }

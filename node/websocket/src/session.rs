@@ -2,16 +2,23 @@
 //! for each subscription and stops it through the handle. Every connection is a new subscription with a new random id,
 //! because what one connection delivered implies nothing about where the next one starts.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
 
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::{
-    sync::{Notify, broadcast, watch},
+    sync::{Notify, watch},
     time::{Instant, sleep, sleep_until},
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{debug, warn};
 use twinfeed_model::{
+    connection_keys::FATAL_CLOSE_CODES,
     feed_url::FeedUrl,
     frame::{EndKind, FeedEvent},
     report::SubscriptionReport,
@@ -24,7 +31,7 @@ use super::{
     backoff::{ConnectionSummary, ReconnectAttempts},
     connection::{Connection, ConnectionEnd, ConnectionSetup},
     context::StreamContext,
-    cursor::ResumePoint,
+    cursor::{ResumePoint, may_refuse_cursor},
     dial::{DialTarget, client_for, dial},
     outlet::{EventSender, FailureCause, Problem, SessionEvent, SessionOutput},
     renewal,
@@ -34,6 +41,8 @@ use super::{
 const LOG_TARGET: &str = "twinfeed_node::feed::session";
 /// Bytes that may queue between socket and writer, unless one message may be larger. About a second of a busy feed.
 const INBOX_BYTES: usize = 1024 * 1024;
+/// After this many refusals in a row, the next attempt leaves the cursor out. That gives up the replay, so one is too few.
+const CURSOR_REFUSALS_MAX: u32 = 2;
 
 /// The URL and settings of a subscription.
 #[derive(Debug, Clone)]
@@ -79,6 +88,8 @@ pub struct Session {
     asked: watch::Receiver<String>,
     /// Earliest time of the next dial.
     away: watch::Receiver<Instant>,
+    /// The number of attempts in a row that the server may have failed because of their cursor.
+    cursor_refusals: AtomicU32,
 }
 
 /// The handle that controls a session. Dropping it stops the session.
@@ -130,6 +141,14 @@ enum SessionStep {
     GivesUp(String),
 }
 
+/// What follows a connection whose end the server has announced.
+enum Renewal<'a> {
+    /// A connection that is subscribed already.
+    Successor(Box<Connection<'a>>),
+    /// A connection that is opened after the old one is closed, to the announced URL if there is one.
+    Reconnect(Option<String>),
+}
+
 impl Session {
     /// Prepares a session that sends its events to `out`, see [`inbox`]. Nothing is dialed before `run`.
     pub fn new(subscription: Subscription, out: Sender<FeedEvent>) -> (Self, SessionHandle) {
@@ -161,15 +180,17 @@ impl Session {
         let outlet = SessionOutput {
             events,
             status,
-            problem: watch::Sender::new(Problem::Connection),
+            shown: watch::Sender::default(),
             stop,
             ping_requests,
             url,
             cursor: watch::Sender::new(None),
+            cursor_setback: watch::Sender::new(0),
             sent: watch::Sender::default(),
             last_failure: watch::Sender::new(None),
         };
-        (Self { subscription, outlet, context: StreamContext::default(), asked, away: until }, handle)
+        let context = StreamContext::default();
+        (Self { subscription, outlet, context, asked, away: until, cursor_refusals: AtomicU32::new(0) }, handle)
     }
 
     /// Returns a watch of the values that the last connection sent, once it has ended.
@@ -190,8 +211,9 @@ impl Session {
     pub async fn run(mut self) {
         let spec = Arc::clone(&self.subscription.spec);
         let mut backoff = ReconnectAttempts::new(spec.reconnect_interval_ms, spec.reconnect_backoff_max_ms);
+        let mut announced_url = None;
         loop {
-            let wait = match self.attempt(&mut backoff).await {
+            let wait = match self.attempt(&mut backoff, &mut announced_url).await {
                 SessionStep::Stopped => return,
                 SessionStep::GivesUp(reason) => return self.outlet.gave_up(reason).await,
                 SessionStep::Again(wait) => wait,
@@ -209,9 +231,11 @@ impl Session {
         }
     }
 
-    /// Dials once, and reads the resulting connection and those that replace it until one ends.
-    async fn attempt(&self, backoff: &mut ReconnectAttempts) -> SessionStep {
-        let mut connection = match self.outlet.stop.run_until_cancelled(self.connect(None)).await {
+    /// Dials once, and reads the resulting connection and those that replace it until one ends. `announced_url`
+    /// passes a URL from one attempt to the next.
+    async fn attempt(&self, backoff: &mut ReconnectAttempts, announced_url: &mut Option<String>) -> SessionStep {
+        let url = announced_url.take();
+        let mut connection = match self.outlet.stop.run_until_cancelled(self.connect(url.as_deref())).await {
             None => return SessionStep::Stopped,
             Some(Ok(connection)) => connection,
             Some(Err(error)) => return self.connect_failed(&error, backoff).await,
@@ -231,17 +255,22 @@ impl Session {
             let outlet = &self.outlet;
             let renewing = async {
                 let announcement = announcement.wait_for(Option::is_some).await.ok()?.clone()?;
+                let announced_at = Instant::now();
                 // A server that announces the end of every new connection gets the usual backoff.
                 if opened_at.elapsed() < renewal::AGE_MIN {
                     ended.run_until_cancelled(sleep_until(opened_at + renewal::AGE_MIN)).await?;
                 }
-                let renewal = Box::pin(self.renew(&announcement, &ended));
+                let renewal = Box::pin(self.renew(&announcement, announced_at, &ended));
                 outlet.stop.run_until_cancelled(renewal).await.flatten().inspect(|_| replaced.cancel())
             };
             match tokio::join!(reading, renewing) {
                 (SessionStep::Stopped, _) => return SessionStep::Stopped,
-                (_, Some(successor)) => connection = successor,
-                (step, None) => return step,
+                (_, Some(Renewal::Successor(successor))) => connection = successor,
+                (SessionStep::Again(_), Some(Renewal::Reconnect(url))) => {
+                    *announced_url = url;
+                    return SessionStep::Again(renewal::RECONNECT_DELAY);
+                }
+                (step, _) => return step,
             }
         }
     }
@@ -252,21 +281,14 @@ impl Session {
         let Subscription { url, spec, dial: options } = &self.subscription;
         let outlet = &self.outlet;
         async move {
-            let ResumePoint { value, skipped } = self.resume_point().await?;
-            let target = DialTarget { url, spec, cursor: value.as_deref(), announced };
+            let context = &self.context;
+            let resume_point = self.resume_point().await?;
+            let cursor = resume_point.value.as_deref();
+            let target = DialTarget { url, spec, feed_options: &context.options, cursor, announced };
             let dialed = dial(target, options, |host, wait| outlet.report_dial_wait(host, wait)).await?;
             let subscribes = announced.is_none() || spec.rules.renewal.as_ref().is_some_and(|it| it.resubscribes);
-            let commits = self.context.commits.as_ref().map(broadcast::Sender::subscribe);
-            let read_period = self.context.read_period.clone();
-            let setup = ConnectionSetup {
-                spec,
-                client: client_for(options, spec),
-                outlet,
-                skipped,
-                subscribes,
-                commits,
-                read_period,
-            };
+            let client = client_for(options, spec);
+            let setup = ConnectionSetup { spec, client, outlet, context, resume_point, subscribes };
             Ok(Box::new(Connection::new(dialed, setup)))
         }
         .boxed()
@@ -281,32 +303,63 @@ impl Session {
             }
             None => None,
         };
-        Ok(match (committed, self.outlet.cursor.borrow().clone()) {
-            (Some(cursors), _) if !cursors.is_empty() => ResumePoint::after(&cursors, spec),
-            (_, Some(last_read)) => ResumePoint::after(&[last_read], spec),
-            // The initial cursor would repeat what the topic has.
-            (Some(_), None) => ResumePoint::default(),
-            (None, None) => ResumePoint::after(&[], spec),
-        })
+        let has_records = committed.is_some();
+        let last_read = self.outlet.cursor.borrow().clone();
+        let cursors = committed.filter(|cursors| !cursors.is_empty()).unwrap_or_else(|| Vec::from_iter(last_read));
+        let set_by_operator = self.context.options.connection.cursor_override.as_ref();
+        if let Some(set) = set_by_operator.filter(|set| set.last.as_ref() == cursors.last()) {
+            return Ok(ResumePoint::at(set.replacement.clone()));
+        }
+        if cursors.is_empty() {
+            // In a topic with records, the initial cursor would repeat them.
+            return Ok(ResumePoint::at(spec.initial.clone().filter(|_| !has_records)));
+        }
+        if self.cursor_refusals.load(Ordering::Relaxed) >= CURSOR_REFUSALS_MAX {
+            self.cursor_refusals.store(0, Ordering::Relaxed);
+            self.outlet.report_refused_cursor();
+            return Ok(ResumePoint::at(None));
+        }
+        Ok(ResumePoint::after(&cursors, spec, *self.outlet.cursor_setback.borrow()))
     }
 
-    /// Returns a subscribed connection that can replace the one whose end was announced. Returns `None` if an attempt
-    /// fails after that one has `ended`.
-    async fn renew(&self, announcement: &[u8], ended: &CancellationToken) -> Option<Box<Connection<'_>>> {
+    /// Waits for this subscription's turn, and returns what replaces the connection whose end was announced. Returns
+    /// `None` if an attempt fails after that one has `ended`.
+    async fn renew(
+        &self,
+        announcement: &[u8],
+        announced_at: Instant,
+        ended: &CancellationToken,
+    ) -> Option<Renewal<'_>> {
         let field = self.subscription.spec.rules.renewal.as_ref()?.url.as_ref();
         let mut url = field.and_then(|field| field.text(announcement)).filter(|url| url != "null");
-        ended.run_until_cancelled(renewal::wait_for_turn(self.context.report.clone())).await;
+        let report = &self.context.report;
+        ended.run_until_cancelled(renewal::wait_for_turn(report.clone(), announced_at)).await;
+        if self.context.options.connection.closes_before_renewal {
+            // Without an overlap, an owner keeps its connection for as long as no other one could take its place.
+            if report.as_ref().is_some_and(|report| renewal::goes_second(&report.borrow())) {
+                ended.run_until_cancelled(renewal::wait_until_carried(report.clone())).await;
+            }
+            return Some(Renewal::Reconnect(url.map(String::from)));
+        }
         loop {
             let error = match self.connect(url.take().as_deref()).await {
                 Err(error) => error,
                 Ok(mut successor) => match successor.overlap(ended).await {
-                    Ok(()) => return Some(successor),
-                    Err(ConnectionEnd::Lost(error)) => error,
+                    Ok(()) => return Some(Renewal::Successor(successor)),
+                    Err(ConnectionEnd::Lost(error) | ConnectionEnd::Fatal(error)) => error,
                     Err(_) => return None,
                 },
             };
             self.outlet.report_side_task(Err(format!("cannot renew the subscription: {}", error.reason())));
-            ended.run_until_cancelled(sleep(renewal::RETRY)).await?;
+            // The account may allow no further connection. The old one can go first if the other subscription has the stream.
+            let is_refused =
+                matches!(FailureCause::of(&error), FailureCause::UpgradeRefused(_) | FailureCause::EndedByServer);
+            tokio::select! {
+                biased;
+                () = ended.cancelled() => return None,
+                () = renewal::wait_until_carried(report.clone()), if is_refused => return Some(Renewal::Reconnect(None)),
+                () = sleep(renewal::RETRY) => {}
+            }
         }
     }
 
@@ -322,6 +375,16 @@ impl Session {
             (ConnectionEnd::Stopped, _) => return SessionStep::Stopped,
             (ConnectionEnd::ReconnectRequested(_), None) => return SessionStep::Again(Duration::ZERO),
             (ConnectionEnd::Lost(error), None) => return self.connect_failed(&error, backoff).await,
+            (ConnectionEnd::Fatal(error), summary) => {
+                self.outlet.last_failure.send_replace(Some(FailureCause::of(&error)));
+                let reason = error.reason();
+                let next = SessionStep::GivesUp(format!("{reason}; that code is in {FATAL_CLOSE_CODES}"));
+                if summary.is_none() {
+                    self.outlet.show(Problem::Connection, &reason);
+                    return next;
+                }
+                (error.kind(), reason, next)
+            }
             (ConnectionEnd::ReconnectRequested(reason), Some(summary)) => {
                 backoff.closed(summary);
                 (EndKind::Restart, reason, SessionStep::Again(Duration::ZERO))
@@ -331,6 +394,9 @@ impl Session {
                 (error.kind(), error.reason(), self.next(&error, backoff, wait))
             }
         };
+        if summary.is_some_and(|summary| summary.delivered_message) {
+            self.cursor_refusals.store(0, Ordering::Relaxed);
+        }
         if self.outlet.closed(subscription, kind, reason).await { next } else { SessionStep::Stopped }
     }
 
@@ -361,6 +427,8 @@ impl Session {
     /// Records a failure, and decides whether to dial again.
     fn next(&self, error: &Error, backoff: &ReconnectAttempts, wait: Duration) -> SessionStep {
         self.outlet.last_failure.send_replace(Some(FailureCause::of(error)));
+        let refusals = if may_refuse_cursor(error) { self.cursor_refusals.load(Ordering::Relaxed) + 1 } else { 0 };
+        self.cursor_refusals.store(refusals.min(CURSOR_REFUSALS_MAX), Ordering::Relaxed);
         let spec = &self.subscription.spec;
         let used_up = spec.reconnect_attempts_max.is_some_and(|max| backoff.attempts() >= max);
         let why = match (spec.reconnect_enabled, used_up) {

@@ -10,12 +10,13 @@ use twinfeed_model::{
     rule_keys::VARIABLE_PREFIX,
     secret::Secret,
     spec::{HttpCall, NamedVariable, SigningKey, Variable},
-    template::{Piece, Reference, Template, TimeFormat},
+    template::{Piece, Reference, ServerMessages, Template, TimeFormat},
 };
 use twinfeed_net::{Error, Redactor, SecretReader};
 
 use super::{
     escaping::{EscapedText, Place},
+    server_values::ServerValues,
     signing,
 };
 
@@ -66,6 +67,11 @@ impl Values {
         })
     }
 
+    /// Returns the texts that the variables are computed from.
+    pub(super) fn templates(&self) -> impl Iterator<Item = &Template> {
+        self.variables.iter().flat_map(|named| named.variable.templates())
+    }
+
     pub(super) fn set_response(&mut self, name: &str, body: Bytes) {
         self.responses.insert(name.to_owned(), body);
     }
@@ -85,6 +91,7 @@ impl Values {
             counted,
             computed,
             answered,
+            server_values: None,
         }
     }
 }
@@ -102,6 +109,8 @@ pub(super) struct Moment<'a> {
     computed: BTreeMap<&'a str, Vec<u8>>,
     /// The message that this one answers.
     pub(super) answered: &'a [u8],
+    /// Set for a message on an open connection.
+    pub(super) server_values: Option<&'a ServerValues>,
 }
 
 impl Moment<'_> {
@@ -137,6 +146,14 @@ impl Moment<'_> {
     }
 
     fn value(&mut self, reference: &Reference) -> Result<Option<Vec<u8>>, String> {
+        if let Some((messages, pointer)) = reference.server_member() {
+            let latest = self.server_values.and_then(|values| values.latest(messages, pointer));
+            if messages == ServerMessages::Acknowledgements {
+                let secret = latest.ok_or_else(|| format!("no acknowledgement has had {pointer} yet"))?;
+                self.sent.note_computed(&String::from_utf8_lossy(secret));
+            }
+            return Ok(latest.map(<[u8]>::to_vec));
+        }
         let secret = match reference {
             Reference::Time { format, offset_ns } => {
                 return time(i128::from(self.now_ns) + offset_ns, *format).map(Some);

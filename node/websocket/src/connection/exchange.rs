@@ -139,7 +139,10 @@ impl Connection<'_> {
         if control.announcement.is_some() && self.announcement.borrow().is_none() {
             self.announcement.send_replace(control.announcement);
         }
-        control.rejection.map_or(Ok(size), |answer| Err(self.rejected(&answer)))
+        if let Some(answer) = control.rejection.as_ref().or(control.skipped_rejection.as_ref()) {
+            self.last_rejection = self.values.sent.quoted(answer);
+        }
+        control.rejection.map_or(Ok(size), |_| Err(self.rejected()))
     }
 
     /// Sends the messages that are due, each into an empty write buffer. Pongs for a server that does not read fill
@@ -156,7 +159,7 @@ impl Connection<'_> {
                 Poll::Ready(Err(error)) => return self.cannot_write(error),
             }
             let Some(due) = self.protocol.next(now) else { return };
-            let message = match self.outgoing.build(&due, &mut self.values, wall_ns()) {
+            let message = match self.outgoing.build(&due, &mut self.values, &self.protocol.server_values, wall_ns()) {
                 Ok(message) => message,
                 Err(error) => return self.unsendable = Some(error),
             };
@@ -172,13 +175,12 @@ impl Connection<'_> {
         self.write_failed = Some(from_websocket(error, self.spec.message_bytes_max));
     }
 
-    fn rejected(&self, answer: &[u8]) -> Error {
+    pub(super) fn rejected(&self) -> Error {
         // The token may have been sent in a subscription message.
         if let Some(bearer) = &self.bearer {
             bearer.refused();
         }
-        let quoted = self.values.sent.quoted(answer);
-        Error::ended(EndKind::Rejected, format!("the server rejected the subscription: {quoted}"))
+        Error::ended(EndKind::Rejected, format!("the server rejected the subscription: {}", self.last_rejection))
     }
 
     fn closed(&self) -> Error {

@@ -53,9 +53,30 @@ impl Connection<'_> {
     pub(super) fn collect_marks(&mut self) {
         while let Some(mark) = self.protocol.marking.next_mark() {
             if self.is_open || self.is_subscribed {
-                let set_aside = self.overlap.as_ref().map_or(0, |overlap| overlap.frames.len());
-                self.marks.push((set_aside + self.intake.frames.len(), mark));
+                let incomplete = self.intake.incomplete_message();
+                let is_alive = |mark: &Mark| matches!(mark, Mark::Alive { .. });
+                // The later of two such marks proves all that the earlier one does, so the queue stays short.
+                self.waiting_marks
+                    .pop_back_if(|(of, earlier)| *of == incomplete && is_alive(earlier) && is_alive(&mark));
+                self.waiting_marks.push_back((incomplete, mark));
             }
+        }
+        if !self.waiting_marks.is_empty() && !self.intake.replay.is_under_way() {
+            self.place_marks();
+        }
+    }
+
+    /// A mark claims that everything before it has been delivered, so it must follow a message that was incomplete then.
+    fn place_marks(&mut self) {
+        let incomplete = self.intake.incomplete_message();
+        let position = self.overlap.as_ref().map_or(0, |overlap| overlap.frames.len()) + self.intake.frames.len();
+        while let Some((_, mut mark)) = self.waiting_marks.pop_front_if(|(of, _)| of.is_none() || *of != incomplete) {
+            if let Mark::Subscribed { at_ms, .. } = &mut mark
+                && self.intake.replay.take_has_dropped_doubtful()
+            {
+                *at_ms = self.protocol.marking.rounded_up_ms(Instant::now());
+            }
+            self.marks.push((position, mark));
         }
     }
 

@@ -1,0 +1,123 @@
+//! Finds the symbols that have been silent for `twinfeed.symbols.silence.ms`, and decides when each is subscribed again.
+//! Pure: time is an argument.
+
+use std::{collections::VecDeque, mem, time::Duration};
+
+use tokio::time::Instant;
+use twinfeed_model::report::{Role, WriterReport};
+use twinfeed_writer::Backoff;
+
+use crate::renewal::{goes_second, is_carried_by_other};
+
+/// The wait between attempts doubles up to this, because most silent symbols are merely not traded.
+const ATTEMPT_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
+/// The standby unsubscribes only at the start of a cycle of the wall clock, and the owner only in its middle, so that
+/// one of them always has the symbol. The time between their slots covers a timer period and the server's answer.
+const CYCLE_MS: u64 = 8_000;
+const SLOT_MS: u64 = 2_000;
+/// The owner waits one cycle longer than the standby, which therefore goes first.
+const OWNER_DELAY: Duration = Duration::from_millis(CYCLE_MS);
+
+/// What a subscription may do about silent symbols at the moment.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Turn {
+    /// It waits for the standby to go first.
+    pub(crate) is_second: bool,
+    /// It must not unsubscribe, because the other subscription may lack the symbol meanwhile.
+    pub(crate) is_relied_on: bool,
+    pub(crate) is_in_quiet_hours: bool,
+}
+
+impl Turn {
+    /// `report` is `None` for a subscription that never waits for the other one.
+    pub(crate) fn of(report: Option<&WriterReport>, wall_ms: u64, is_in_quiet_hours: bool) -> Self {
+        let Some(report) = report else { return Self { is_in_quiet_hours, ..Self::default() } };
+        let slot_start_ms = if report.role == Role::Owner { CYCLE_MS / 2 } else { 0 };
+        let is_in_slot = (slot_start_ms..slot_start_ms + SLOT_MS).contains(&(wall_ms % CYCLE_MS));
+        Self {
+            is_second: goes_second(report),
+            is_relied_on: !(is_in_slot && is_carried_by_other(report)),
+            is_in_quiet_hours,
+        }
+    }
+}
+
+#[derive(Clone)]
+struct Activity {
+    /// A message has arrived since the last review. A flag saves reading the clock for each message.
+    has_delivered: bool,
+    silent_since: Instant,
+    is_silent: bool,
+    /// When the symbol was last subscribed again during this silence, and the wait until the next attempt.
+    attempt: Option<(Instant, Duration)>,
+}
+
+impl Activity {
+    fn since(now: Instant) -> Self {
+        Self { has_delivered: false, silent_since: now, is_silent: false, attempt: None }
+    }
+}
+
+pub(super) struct SilenceWatch {
+    limit: Duration,
+    /// A symbol is unsubscribed before it is subscribed again.
+    unsubscribes: bool,
+    symbols: Vec<Activity>,
+    /// The symbols to subscribe again before the next review.
+    due: VecDeque<usize>,
+    /// For how long the socket was not read since the last review.
+    unread: Duration,
+}
+
+impl SilenceWatch {
+    pub(super) fn new(limit: Duration, symbols: usize, unsubscribes: bool, now: Instant) -> Self {
+        let symbols = vec![Activity::since(now); symbols];
+        Self { limit, unsubscribes, symbols, due: VecDeque::new(), unread: Duration::ZERO }
+    }
+
+    pub(super) fn delivered(&mut self, symbol: usize) {
+        self.symbols[symbol].has_delivered = true;
+        self.due.retain(|due| *due != symbol);
+    }
+
+    pub(super) fn not_read_for(&mut self, wait: Duration) {
+        self.unread += wait;
+    }
+
+    /// Updates which symbols are silent and which are due. A symbol that `is_subscribed` denies is not silent.
+    pub(super) fn review(&mut self, now: Instant, turn: Turn, is_subscribed: impl Fn(usize) -> bool) {
+        let unread = mem::take(&mut self.unread);
+        let first_wait = self.limit + if turn.is_second { OWNER_DELAY } else { Duration::ZERO };
+        let may_act = !(self.unsubscribes && turn.is_relied_on);
+        self.due.clear();
+        for (symbol, activity) in self.symbols.iter_mut().enumerate() {
+            if activity.has_delivered || turn.is_in_quiet_hours || !is_subscribed(symbol) {
+                *activity = Activity::since(now);
+                continue;
+            }
+            activity.silent_since = now.min(activity.silent_since + unread);
+            activity.is_silent = now >= activity.silent_since + self.limit;
+            let (since, wait) = activity.attempt.unwrap_or((activity.silent_since, first_wait));
+            if may_act && now >= since + wait {
+                self.due.push_back(symbol);
+            }
+        }
+    }
+
+    pub(super) fn has_due(&self) -> bool {
+        !self.due.is_empty()
+    }
+
+    /// Returns the next symbol to subscribe again, and counts the attempt.
+    pub(super) fn take_due(&mut self, now: Instant) -> Option<usize> {
+        let symbol = self.due.pop_front()?;
+        let backoff = Backoff::new(self.limit, ATTEMPT_INTERVAL_MAX.max(self.limit));
+        let attempt = &mut self.symbols[symbol].attempt;
+        *attempt = Some((now, attempt.map_or(backoff.first(), |(_, wait)| backoff.after(wait))));
+        Some(symbol)
+    }
+
+    pub(super) fn silent(&self) -> impl Iterator<Item = usize> {
+        self.symbols.iter().enumerate().filter(|(_, activity)| activity.is_silent).map(|(symbol, _)| symbol)
+    }
+}
