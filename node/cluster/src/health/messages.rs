@@ -9,7 +9,7 @@ use super::{
 };
 use crate::model::{
     connector::{Connector, Redundancy},
-    report::{LocalSecondaryReport, WriterReport},
+    report::{LocalSecondaryReport, WriterReport, warning_of},
 };
 
 /// Shorter waits for Kafka are not reported.
@@ -71,6 +71,9 @@ impl Condition<'_> {
         if let Some(task) = self.tasks.iter().find(|task| !task.note.is_empty()) {
             return about(&self.tasks, task, &task.note);
         }
+        if let Some(warning) = self.feed_warning() {
+            return warning;
+        }
         let running = self.owner().zip(self.assignment()).filter(|_| self.phase == Phase::Running);
         let Some((owner, now)) = running else { return String::new() };
         let subscription = &owner.subscription;
@@ -103,6 +106,21 @@ impl Condition<'_> {
         String::new()
     }
 
+    /// Returns the warnings of the open connections, such as a rejected symbol. The stream runs nevertheless, so they
+    /// are not part of [`Self::message`], which keeps a connector from being ready.
+    fn feed_warning(&self) -> Option<String> {
+        let subscriptions = self.subscriptions();
+        let connected = subscriptions.iter().filter_map(|it| Some((it, it.report.as_ref().filter(|it| it.connected)?)));
+        let warnings: Vec<_> = connected.map(|(subscription, report)| (subscription, warning_of(report))).collect();
+        let (_, first) = *warnings.first()?;
+        if warnings.iter().all(|(_, warning)| *warning == first) {
+            return first.map(str::to_owned);
+        }
+        let lines =
+            warnings.iter().filter_map(|(it, warning)| Some(format!("{} at {}: {}", it.role, it.node, (*warning)?)));
+        Some(lines.collect::<Vec<_>>().join("; "))
+    }
+
     fn unknown_message(&self) -> String {
         let me = self.snapshot.node_name(self.snapshot.raft.node_id);
         let Some(stream) = self.stream else {
@@ -123,9 +141,10 @@ impl Condition<'_> {
 /// Returns one line per problem; empty when healthy.
 pub fn problems(snapshot: &ClusterSnapshot, is_shown: impl Fn(&str) -> bool) -> Vec<String> {
     let shown = Condition::all(snapshot).filter(|condition| is_shown(&condition.connector.name));
-    let lines = shown.filter_map(|condition| {
-        let message = Some(condition.message()).filter(|message| !message.is_empty())?;
-        Some(format!("{}: {message}", condition.connector.name))
+    let lines = shown.flat_map(|condition| {
+        let message = Some(condition.message()).filter(|message| !message.is_empty());
+        let name = &condition.connector.name;
+        message.into_iter().chain(condition.feed_warning()).map(|text| format!("{name}: {text}")).collect::<Vec<_>>()
     });
     cluster_problems(snapshot).into_iter().chain(lines).collect()
 }
