@@ -115,17 +115,17 @@ impl crate::access::Principal {
 
 impl crate::events::EventLog {
     #[deprecated(note = "renamed to `receive`")]
-    pub fn hear(&self, told: crate::model::event::NumberedEvent) {
-        self.receive(told)
+    pub fn hear(&self, event: crate::model::event::NumberedEvent) {
+        self.receive(event)
     }
 
     #[deprecated(note = "renamed to `next_batch`")]
     pub fn tell(
         &self,
-        told: &mut crate::model::event::EventWatermarks,
+        watermarks: &mut crate::model::event::EventWatermarks,
         bytes_max: usize,
     ) -> Vec<Arc<crate::model::event::NumberedEvent>> {
-        self.next_batch(told, bytes_max)
+        self.next_batch(watermarks, bytes_max)
     }
 
     #[deprecated(note = "renamed to `evicted`")]
