@@ -3,17 +3,20 @@
 use super::{
     Report, Verdict,
     copies::{self, Agreement, Lists},
+    delimiters::{self, Delimiter},
     kinds::{ControlKinds, Message, PREAMBLE_MS},
     observation::Observation,
     refusals,
+    shares::{self, Relation},
 };
 use crate::{
     feed::FailureCause,
     model::{
+        connection_keys::SPLIT_DELIMITER,
         connector::Config,
-        feed_keys::{IGNORE_MATCH, PAYLOAD_COMPRESSION},
+        feed_keys::{IGNORE_MATCH, PAYLOAD_COMPRESSION, REPLY_MATCH},
         frame::FrameKind,
-        rule_keys::{PERMESSAGE_DEFLATE, SPLIT, SPLIT_FIELD},
+        rule_keys::{DEDUP_FIELDS_PATTERN, PERMESSAGE_DEFLATE, SPLIT, SPLIT_FIELD},
         spec::ConnectorSpec,
         spec_keys::{DEDUP_FIELDS_EXCLUDE, DEDUP_FIELDS_INCLUDE, DEDUP_MODE, DEDUP_SEQUENCE_FIELD},
     },
@@ -47,6 +50,9 @@ pub(super) fn framing(observed: &[Observation; 2]) -> Option<(&'static str, &'st
 }
 
 pub(super) fn analyse(spec: &ConnectorSpec, config: &Config, observed: &[Observation; 2], sent: &Redactor) -> Report {
+    let delimiter = delimiters::find(observed).filter(|_| !config.contains_key(SPLIT_DELIMITER));
+    let split = delimiter.map(|delimiter| observed.each_ref().map(|seen| seen.split(delimiter)));
+    let observed = split.as_ref().unwrap_or(observed);
     let began_ms =
         observed.each_ref().map(|seen| seen.first.first().map_or(0, |frame| frame.received_at_ns / 1_000_000));
     let first: Vec<Message> = observed[0].first.iter().map(Message::of).collect();
@@ -62,7 +68,14 @@ pub(super) fn analyse(spec: &ConnectorSpec, config: &Config, observed: &[Observa
     let is_distributed = spec.feed.rules.messages.is_distributed;
     if found.has_enough() {
         report.describe_data(&data, &found, &observed[0]);
-        report.advise(&found, config, is_distributed);
+        if let Some(delimiter) = delimiter {
+            report.advise_delimiter(delimiter, &data[0]);
+        }
+        if found.holds() {
+            report.advise(&found, config, is_distributed);
+        } else {
+            (report.verdict, report.summary) = explain_difference(shares::relation(&data, began_ms[1]), is_distributed);
+        }
     } else {
         (report.verdict, report.summary) = refusals::explain(observed, sent);
     }
@@ -74,6 +87,33 @@ pub(super) fn analyse(spec: &ConnectorSpec, config: &Config, observed: &[Observa
     }
     report.findings.iter_mut().for_each(|(_, text)| *text = sent.redact(text));
     report
+}
+
+/// Returns the verdict and its summary for connections that agree under none of the keys that were tried.
+fn explain_difference(relation: Relation, is_distributed: bool) -> (Verdict, String) {
+    let remedy = format!(
+        "Select the part that is equal on both with {DEDUP_FIELDS_INCLUDE} or {DEDUP_FIELDS_PATTERN} (docs/feeds.md)"
+    );
+    let summary = match (relation, is_distributed) {
+        (Relation::Distributed | Relation::Unknown, true) => {
+            return (Verdict::Redundant, "each connection delivers its own share of the messages".into());
+        }
+        (Relation::Similar, true) => {
+            format!("the connections deliver similar messages. If they are copies, {DEDUP_MODE}=none writes them twice")
+        }
+        (Relation::Distributed, false) => format!(
+            "the connections deliver different messages, and the first delivered fewer once the second was open. If the \
+             server sends each message to only one connection, set {DEDUP_MODE}=none"
+        ),
+        (Relation::Similar, false) => {
+            format!("the connections deliver similar messages, but no keys were found under which they agree. {remedy}")
+        }
+        (Relation::Unknown, false) => format!(
+            "no keys were found under which the connections agree, and the probe cannot tell whether their messages are \
+             copies. {remedy}"
+        ),
+    };
+    (Verdict::Differs, summary)
 }
 
 impl Report {
@@ -89,6 +129,11 @@ impl Report {
         self.findings.push(("preamble", or_none(preamble.collect::<Vec<_>>().join("; "))));
         let heartbeats: Vec<&str> = kinds.heartbeats.iter().take(KINDS_SHOWN_MAX).map(String::as_str).collect();
         self.findings.push(("heartbeats", or_none(heartbeats.join("; "))));
+        if heartbeats.iter().any(|kind| kind.to_ascii_lowercase().contains("ping")) {
+            let text =
+                format!("the server sends pings; if it expects answers, set {REPLY_MATCH} instead of ignoring them");
+            self.findings.push(("pings", text));
+        }
         if !heartbeats.is_empty() {
             let all: Vec<&str> = config.get(IGNORE_MATCH).map(String::as_str).into_iter().chain(heartbeats).collect();
             self.keys.insert(IGNORE_MATCH.to_owned(), all.join(" || "));
@@ -113,6 +158,9 @@ impl Report {
             list => format!("the list at {list} is packed differently on each connection"),
         });
         self.findings.push(("batching", or_none(batching.unwrap_or_default())));
+        if found.pattern.is_some() {
+            self.findings.push(("wrapping", "the text around each message differs per connection".to_owned()));
+        }
         self.findings.push(("fields that differ", or_none(found.excluded.join(", "))));
         let mut counters = match &found.split {
             Some(list) => copies::counters(&copies::split(&data[0], list)),
@@ -127,30 +175,37 @@ impl Report {
         ));
     }
 
+    fn advise_delimiter(&mut self, delimiter: &Delimiter, messages: &[Message]) {
+        let mut text = format!("a frame can hold several messages, separated by {}", delimiter.escaped);
+        let texts = messages.iter().filter(|message| message.json.is_none()).count();
+        if (1..messages.len()).contains(&texts) {
+            let share = format!("{texts} of {} are not JSON", messages.len());
+            text = format!("{text}; {share}, and become records too unless {IGNORE_MATCH} drops them");
+        }
+        self.findings.push(("delimiter", text));
+        self.keys.insert(SPLIT_DELIMITER.to_owned(), delimiter.escaped.to_owned());
+    }
+
+    /// Sets the verdict and the keys for connections that agree.
     fn advise(&mut self, found: &Agreement, config: &Config, is_distributed: bool) {
         let value = |key| config.get(key).map(|value| value.trim());
         let mode = value(DEDUP_MODE).unwrap_or_default().to_ascii_lowercase();
         let takes_fields =
             matches!(mode.as_str(), "" | "content" | "fields" | "distinct") && value(DEDUP_FIELDS_INCLUDE).is_none();
-        (self.verdict, self.summary) = match (found.holds(), is_distributed) {
-            (false, true) => (Verdict::Redundant, "each connection delivers its own share of the messages".into()),
-            (true, true) => (
+        (self.verdict, self.summary) = if is_distributed {
+            (
                 Verdict::Differs,
                 format!("both connections deliver the same messages, which {DEDUP_MODE}=none would write twice"),
-            ),
-            (true, false) if found.excluded.is_empty() || takes_fields => {
-                (Verdict::Redundant, "both connections deliver the same messages".into())
-            }
-            (true, false) => (
+            )
+        } else if found.needs_fields() && !takes_fields {
+            (
                 Verdict::Differs,
                 format!("the messages differ under the configured {DEDUP_MODE}; probe without the twinfeed.dedup keys"),
-            ),
-            (false, false) => {
-                let remedy = format!("If the server sends each message to only one connection, set {DEDUP_MODE}=none");
-                (Verdict::Differs, format!("no keys were found under which the connections agree. {remedy}"))
-            }
+            )
+        } else {
+            (Verdict::Redundant, "both connections deliver the same messages".into())
         };
-        if self.verdict != Verdict::Redundant || is_distributed {
+        if self.verdict != Verdict::Redundant {
             return;
         }
         let mut set = |key: &str, value: &str| drop(self.keys.insert(key.to_owned(), value.to_owned()));
@@ -160,8 +215,13 @@ impl Report {
                 set(SPLIT_FIELD, list);
             }
         }
-        if !found.excluded.is_empty() {
+        if found.needs_fields() {
             set(DEDUP_MODE, if mode == "distinct" { "distinct" } else { "fields" });
+        }
+        if let Some(pattern) = found.pattern {
+            set(DEDUP_FIELDS_PATTERN, pattern);
+        }
+        if !found.excluded.is_empty() {
             set(DEDUP_FIELDS_EXCLUDE, &found.excluded.join(","));
         }
     }

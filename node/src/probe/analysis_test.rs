@@ -18,7 +18,12 @@ fn observed(messages: impl Fn(u64, u64) -> Vec<String>) -> [Observation; 2] {
 }
 
 fn report(observed: &[Observation; 2]) -> Report {
-    let config = Config::from([("websocket.url", "ws://h/"), ("kafka.topic", "t")].map(|(k, v)| (k.into(), v.into())));
+    report_with(&[], observed)
+}
+
+fn report_with(keys: &[(&str, &str)], observed: &[Observation; 2]) -> Report {
+    let keys = [("websocket.url", "ws://h/"), ("kafka.topic", "t")].iter().chain(keys);
+    let config: Config = keys.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let mut sent = Redactor::default();
     sent.note("canary");
     analyse(&ConnectorSpec::parse("c", &config).expect("valid").0, &config, observed, &sent)
@@ -64,11 +69,101 @@ fn lists_that_are_packed_differently_are_split() {
 
 #[test]
 fn different_messages_are_not_made_equal_by_excluding_all_that_varies() {
-    let shares =
-        |connection, n| (n % 2 == connection).then(|| format!(r#"{{"type":"event","id":{n}}}"#)).into_iter().collect();
+    let shares = |connection, n| {
+        (n < 20 || n % 2 == connection).then(|| format!(r#"{{"type":"event","id":{n}}}"#)).into_iter().collect()
+    };
     let report = report(&observed(shares));
     assert_eq!((report.verdict, keys(&report).as_str()), (Verdict::Differs, ""));
     assert!(report.summary.contains("twinfeed.dedup.mode=none"), "{report:?}");
+}
+
+#[test]
+fn a_delimiter_is_advised_even_if_the_frames_agree() {
+    let advice = |frame: fn(u64) -> String| {
+        let report = report(&observed(|_, n| vec![frame(n)]));
+        assert_eq!(report.verdict, Verdict::Redundant, "{report:?}");
+        keys(&report)
+    };
+    assert_eq!(advice(|n| format!("MSG trades 1 9\r\n{{\"id\":{n}}}\r\n")), r"twinfeed.split.delimiter=\r\n");
+    assert_eq!(advice(|n| format!("{{\"type\":1,\"arguments\":[{n}]}}\x1e")), r"twinfeed.split.delimiter=\x1e");
+    assert_eq!(advice(|n| format!("{{\"bid\":{n}}}\n{{\"ask\":{n}}}")), r"twinfeed.split.delimiter=\n");
+    // Each of these frames is one message.
+    assert_eq!(advice(|n| format!("{{\"id\":{n}}}\n")), "");
+    assert_eq!(advice(|n| format!("{{\r\n  \"id\": {n}\r\n}}\r\n")), "");
+    assert_eq!(advice(|n| format!("MESSAGE\ndestination:/topic/t\n\n{n}\0\n")), "");
+}
+
+#[test]
+fn frames_that_are_packed_differently_are_compared_by_their_parts() {
+    let report = report(&observed(|connection, n| {
+        let size = 2 + connection;
+        let frame = (n..n + size).map(|id| format!("{{\"id\":{id},\"to\":{connection}}}\x1e"));
+        (n % size == 0).then(|| frame.collect()).into_iter().collect()
+    }));
+    let expected = r"twinfeed.dedup.fields.exclude=/to twinfeed.dedup.mode=fields twinfeed.split.delimiter=\x1e";
+    assert_eq!((report.verdict, keys(&report).as_str()), (Verdict::Redundant, expected));
+}
+
+#[test]
+fn a_message_that_is_cut_into_two_frames_is_joined() {
+    let report = report(&observed(|connection, n| {
+        let message = format!("{{\"id\":{n},\"text\":\"{}\"}}\r\n", "x".repeat(2_000));
+        let (start, end) = message.split_at(1_500 + connection as usize);
+        vec![start.to_owned(), end.to_owned()]
+    }));
+    assert_eq!((report.verdict, keys(&report).as_str()), (Verdict::Redundant, r"twinfeed.split.delimiter=\r\n"));
+}
+
+#[test]
+fn lists_that_are_packed_differently_only_once_are_split() {
+    let report = report(&observed(|connection, n| {
+        let single = |id: u64| format!(r#"[{{"id":{id}}}]"#);
+        match (connection, n) {
+            (1, 70) => vec![r#"[{"id":140},{"id":141}]"#.to_owned()],
+            _ => vec![single(2 * n), single(2 * n + 1)],
+        }
+    }));
+    assert_eq!((report.verdict, keys(&report).as_str()), (Verdict::Redundant, "twinfeed.split=true"));
+}
+
+/// Returns a STOMP frame whose id belongs to the connection.
+fn stomp(connection: u64, n: u64) -> Vec<String> {
+    let id = format!("session-{connection}@@{}", n - 20 * connection);
+    vec![format!("MESSAGE\nsubscription:0\nmessage-id:{id}\n\n{{\"id\":{n}}}\0\n")]
+}
+
+#[test]
+fn text_around_a_message_that_differs_per_connection_is_left_out_by_a_pattern() {
+    let found = report(&observed(stomp));
+    let expected = r"twinfeed.dedup.fields.pattern=(?s)\n\n(.*) twinfeed.dedup.mode=fields";
+    assert_eq!((found.verdict, keys(&found).as_str()), (Verdict::Redundant, expected));
+
+    let found = report(&observed(|connection, n| vec![format!(r#"42["trade",{{"id":{n},"to":{connection}}}]"#)]));
+    let expected = r"twinfeed.dedup.fields.exclude=/1/to twinfeed.dedup.fields.pattern=(?s)([{\[].*[}\]]) twinfeed.dedup.mode=fields";
+    assert_eq!((found.verdict, keys(&found).as_str()), (Verdict::Redundant, expected));
+}
+
+/// Returns a copy of a message in a format for which the probe knows no pattern.
+fn unknown_format(connection: u64, n: u64) -> Vec<String> {
+    vec![format!("<trade session='{connection}' id='t{n}'/>")]
+}
+
+#[test]
+fn writing_both_connections_is_not_advised_without_evidence() {
+    let scrambled = |connection, n| vec![format!("<{connection}x{n}>")];
+    for (observed, expected) in [(observed(unknown_format), "similar messages"), (observed(scrambled), "cannot tell")] {
+        let report = report(&observed);
+        assert!(report.verdict == Verdict::Differs && report.summary.contains(expected), "{report:?}");
+        assert!(!format!("{report:?}").contains("mode=none"), "{report:?}");
+    }
+}
+
+#[test]
+fn copies_are_not_called_shares_when_both_connections_are_written() {
+    for observed in [observed(stomp), observed(unknown_format)] {
+        let report = report_with(&[("twinfeed.dedup.mode", "none")], &observed);
+        assert!(report.verdict == Verdict::Differs && report.summary.contains("twice"), "{report:?}");
+    }
 }
 
 #[test]

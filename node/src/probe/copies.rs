@@ -17,6 +17,10 @@ const EDGE_MS_MAX: u64 = 750;
 const PAIRS_MAX: usize = 50;
 const LEAVES_MAX: usize = 256;
 const DEPTH_MAX: usize = 8;
+/// Where protocols that wrap their messages in text put the content: after the headers, as embedded JSON, or after the
+/// first line. A pattern that compares more of a message comes first.
+const PATTERNS: [&str; 4] = [r"(?s)\n(.*)", r"(?s)\n\n(.*)", r"(?s)\r\n\r\n(.*)", EMBEDDED_JSON];
+const EMBEDDED_JSON: &str = r"(?s)([{\[].*[}\]])";
 
 pub(super) type Lists = [Vec<Message>; 2];
 
@@ -26,6 +30,8 @@ pub(super) struct Agreement {
     /// The list to split; empty if the message is the list.
     pub(super) split: Option<String>,
     pub(super) excluded: Vec<String>,
+    /// The regular expression that selects the compared part of a message.
+    pub(super) pattern: Option<&'static str>,
     pub(super) compared: usize,
     pub(super) matched: usize,
     pub(super) skew_ms: u64,
@@ -39,16 +45,30 @@ impl Agreement {
     pub(super) fn holds(&self) -> bool {
         self.has_enough() && self.matched as f64 >= AGREEING_MIN * self.compared as f64
     }
+
+    fn is_exact(&self) -> bool {
+        self.has_enough() && self.matched == self.compared
+    }
+
+    /// Returns whether only a part of each message is compared.
+    pub(super) fn needs_fields(&self) -> bool {
+        !self.excluded.is_empty() || self.pattern.is_some()
+    }
 }
 
 /// Returns the simplest keys that work, or else the comparison under the configured `identity`.
 pub(super) fn search(data: &Lists, identity: &MessageIdentity, may_split: bool) -> Agreement {
     let given = compare(data, identity);
-    if given.holds() || !given.has_enough() {
+    if given.is_exact() || !given.has_enough() {
         return given;
     }
     let list = list_pointer(&data[0]).filter(|_| may_split);
     let split = list.as_ref().map(|pointer| data.each_ref().map(|messages| split(messages, pointer)));
+    if given.holds() {
+        // Lists that are rarely packed differently during a probe will be so more often under load.
+        let exact = split.map(|split| compare(&split, identity)).filter(Agreement::is_exact);
+        return exact.map_or(given, |found| Agreement { split: list, ..found });
+    }
     // Splitting drops the envelope, so excluding fields comes first. Fields that differ inside the list suggest batching.
     let outside = |found: &Agreement| {
         list.as_ref().is_none_or(|list| !found.excluded.iter().any(|it| it.starts_with(&format!("{list}/"))))
@@ -58,7 +78,7 @@ pub(super) fn search(data: &Lists, identity: &MessageIdentity, may_split: bool) 
         let found = Some(compare(split, identity)).filter(Agreement::holds).or_else(|| excluding(split))?;
         Some(Agreement { split: list.clone(), ..found })
     });
-    found.or_else(|| excluding(data)).unwrap_or(given)
+    found.or_else(|| excluding(data)).or_else(|| unwrapping(data)).unwrap_or(given)
 }
 
 fn fingerprints(messages: &[Message], identity: &MessageIdentity) -> Vec<Fingerprint> {
@@ -93,15 +113,40 @@ fn compare(data: &Lists, identity: &MessageIdentity) -> Agreement {
     Agreement { skew_ms: skews.get(skews.len() / 2).copied().unwrap_or(0), ..agreement }
 }
 
-/// Excludes the fields in which the most similar messages differ, if the connections then agree and different messages
-/// stay different.
+/// Excludes the fields in which the most similar messages differ.
 fn excluding(data: &Lists) -> Option<Agreement> {
-    let excluded = differing_fields(data);
-    let fields = Fields::all_but(&excluded.iter().map(String::as_str).collect::<Vec<_>>()).ok()?;
+    comparing_part(data, differing_fields(data), None)
+}
+
+/// Leaves out the text in which a protocol wraps each message, and if necessary also fields of the JSON within.
+fn unwrapping(data: &Lists) -> Option<Agreement> {
+    if data[0].iter().all(|message| message.json.is_some()) {
+        return None;
+    }
+    PATTERNS.iter().find_map(|pattern| comparing_part(data, Vec::new(), Some(pattern))).or_else(|| {
+        let embedded = data.each_ref().map(|messages| messages.iter().map(with_embedded_json).collect());
+        comparing_part(data, differing_fields(&embedded), Some(EMBEDDED_JSON))
+    })
+}
+
+/// Returns the message with the JSON that [`EMBEDDED_JSON`] selects.
+fn with_embedded_json(message: &Message) -> Message {
+    let start = message.bytes.iter().position(|byte| matches!(byte, b'{' | b'['));
+    let end = message.bytes.iter().rposition(|byte| matches!(byte, b'}' | b']'));
+    let json = start.zip(end).and_then(|(start, end)| serde_json::from_slice(message.bytes.get(start..=end)?).ok());
+    Message { json, ..message.clone() }
+}
+
+/// Compares a part of each message. Returns the result if the connections agree and different messages stay different.
+fn comparing_part(data: &Lists, excluded: Vec<String>, pattern: Option<&'static str>) -> Option<Agreement> {
+    let mut fields = Fields::all_but(&excluded.iter().map(String::as_str).collect::<Vec<_>>()).ok()?;
+    if let Some(pattern) = pattern {
+        fields = fields.within(pattern).ok()?;
+    }
     let identity = MessageIdentity::Fields(fields.into());
     let distinct = |identity| fingerprints(&data[0], identity).into_iter().collect::<HashSet<_>>().len();
     let keeps_apart = 10 * distinct(&identity) >= 9 * distinct(&MessageIdentity::Content);
-    Some(Agreement { excluded, ..compare(data, &identity) }).filter(|found| found.holds() && keeps_apart)
+    Some(Agreement { excluded, pattern, ..compare(data, &identity) }).filter(|found| found.holds() && keeps_apart)
 }
 
 /// Pairs messages by the values that they share, a rare value counting more, and returns where the pairs differ.

@@ -1,18 +1,24 @@
 //! Works out the configuration of a feed (`wsctl connector probe`): `observation` reads it on two connections without
-//! writing anything, and the pure `analysis` compares them. `kinds` tells data from preambles and heartbeats, `copies`
-//! finds the keys under which the data is equal, and `refusals` explains a feed that sent none.
+//! writing anything, and the pure `analysis` compares them. `delimiters` finds frames with several messages, `kinds` tells
+//! data from preambles and heartbeats, and `copies` finds the keys under which the data is equal. `shares` judges a feed
+//! for which there are no such keys, and `refusals` explains one that sent no data.
 
 mod analysis;
 mod copies;
+mod delimiters;
 mod kinds;
 mod observation;
 mod refusals;
+mod shares;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use crate::{
     feed::DialOptions,
-    model::{connector::Config, spec::ConnectorSpec},
+    model::{
+        connector::Config,
+        spec::{ConnectorSpec, FeedOptions},
+    },
 };
 
 /// The overall result.
@@ -42,12 +48,13 @@ pub(crate) struct Report {
 pub(crate) async fn probe(name: &str, config: &Config, dial: &DialOptions, duration: Duration) -> Option<Report> {
     let mut config = config.clone();
     let (mut spec, _) = ConnectorSpec::parse(name, &config).ok()?;
-    let mut observed = observation::observe(&spec.feed, dial, duration).await;
+    let options = Arc::new(FeedOptions::of(&config));
+    let mut observed = observation::observe(&spec.feed, &options, dial, duration).await;
     let mut framing = Config::new();
     if let Some((key, value)) = analysis::framing(&observed).filter(|(key, _)| !config.contains_key(*key)) {
         config.insert(key.to_owned(), value.to_owned());
         (spec, _) = ConnectorSpec::parse(name, &config).ok()?;
-        observed = observation::observe(&spec.feed, dial, duration).await;
+        observed = observation::observe(&spec.feed, &options, dial, duration).await;
         if !analysis::breaks_protocol(&observed) {
             framing.insert(key.to_owned(), value.to_owned());
         }

@@ -1,14 +1,15 @@
 //! Reads a feed on two connections for some seconds, and keeps a bounded part of what each delivers.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::delimiters::Delimiter;
 use crate::{
-    feed::{self, DialOptions, FailureCause, Session, Subscription},
+    feed::{self, DialOptions, FailureCause, Session, StreamContext, Subscription},
     model::{
         frame::{FeedEvent, Frame},
-        spec::FeedSpec,
+        spec::{FeedOptions, FeedSpec},
     },
     net::Redactor,
 };
@@ -48,9 +49,25 @@ impl Observation {
         self.bytes[1] += frame.payload.len();
         self.last.push_back(frame);
     }
+
+    /// Returns what the connection would have delivered with its frames split at `delimiter`.
+    pub(super) fn split(&self, delimiter: &Delimiter) -> Self {
+        let Self { is_opened, cause, .. } = *self;
+        let mut split = Self { is_opened, cause, error: self.error.clone(), ..Self::default() };
+        delimiter.messages(&self.last).for_each(|message| split.push(message));
+        split.first = delimiter.messages(&self.first).take(FIRST_FRAMES).collect();
+        // The frames that were not kept are assumed to have as many parts as the others.
+        split.messages = split.messages * self.messages / self.last.len().max(1) as u64;
+        split
+    }
 }
 
-pub(super) async fn observe(spec: &FeedSpec, dial: &DialOptions, duration: Duration) -> [Observation; 2] {
+pub(super) async fn observe(
+    spec: &FeedSpec,
+    options: &Arc<FeedOptions>,
+    dial: &DialOptions,
+    duration: Duration,
+) -> [Observation; 2] {
     let mut spec = FeedSpec { reconnect_enabled: false, ..spec.clone() };
     // A replay would be mistaken for the feed's rate, and an answer could make the server drop a message for good.
     if let Some(cursor) = &mut spec.rules.cursor {
@@ -62,14 +79,15 @@ pub(super) async fn observe(spec: &FeedSpec, dial: &DialOptions, duration: Durat
     let second = first.other_subscription();
     let later = async {
         sleep(STAGGER).await;
-        read(second, until).await
+        read(second, options, until).await
     };
-    tokio::join!(read(first, until), later).into()
+    tokio::join!(read(first, options, until), later).into()
 }
 
-async fn read(subscription: Subscription, until: Instant) -> Observation {
+async fn read(subscription: Subscription, options: &Arc<FeedOptions>, until: Instant) -> Observation {
     let (out, mut events) = feed::inbox(&subscription.spec);
     let (session, handle) = Session::new(subscription, out);
+    let session = session.with_context(StreamContext { options: Arc::clone(options), ..StreamContext::default() });
     let sent = session.sent();
     let last_failure = session.last_failure();
     let collecting = async {
