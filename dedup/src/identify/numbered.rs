@@ -107,6 +107,11 @@ impl SequenceFields {
         Fingerprint::seeded(FrameKind::Text, &name, self.fields.seed() ^ NUMBERED_SEED).marked(true)
     }
 
+    /// Returns whether a record with this fingerprint was written for a message that had a sequence number.
+    pub fn is_of_numbered_message(&self, fingerprint: u128) -> bool {
+        Fingerprint::from_u128(fingerprint).is_marked()
+    }
+
     pub(super) fn compares_field(&self, pointer: &str) -> bool {
         self.fields.compares_field(pointer)
     }

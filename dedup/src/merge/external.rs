@@ -26,6 +26,11 @@ impl<P> Merge<P> {
         self.push(fingerprint, bytes, payload, NO_ENTRY);
     }
 
+    /// Returns the sequence that the next record will get.
+    pub fn next_sequence(&self) -> u64 {
+        self.queue.next_record().sequence
+    }
+
     /// Undoes [`Merge::drop_oldest`] or [`Merge::drop_newest`] for generated records that were just dropped. They must be
     /// in the order of their sequences.
     pub fn put_back(&mut self, records: Vec<Record<P>>) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use twinfeed_dedup::Mark;
 
-use crate::{RelayMessage, StreamId};
+use crate::{RelayMessage, StreamId, completeness::ReportedGap, frame::Frame};
 
 /// An input for [`Writer::learn`](crate::Writer::learn). It must keep its order relative to the [`Input`](crate::Input)s
 /// from the same source.
@@ -22,6 +22,11 @@ pub enum Fact {
     NamesAdded { stream: StreamId, names: Vec<String> },
     /// An owner is to write a notice with its "complete through" time to the gap topic.
     AnnounceCompleteness(StreamId),
+    /// An owner is to write these messages from the provider's archive, which the topic lacks. With the last of them,
+    /// it withdraws the gaps in `filled`.
+    Archived { stream: StreamId, frames: Vec<Frame>, filled: Vec<ReportedGap> },
+    /// An owner is to report that it has filled a period from the archive. The times are Unix milliseconds.
+    Backfilled { stream: StreamId, from_ms: u64, to_ms: u64, written: u64, message: String },
 }
 
 /// A message for the other end of the relay.

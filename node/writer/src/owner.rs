@@ -69,6 +69,8 @@ pub(crate) struct StreamOwner {
     wanted: Option<PayloadRequest>,
     /// Set if messages have sequence numbers.
     pub(crate) order: Option<SequenceOrder>,
+    /// The sequence of the last record that came from the archive.
+    pub(crate) archived_through: u64,
     /// This node's subscription.
     own: Option<SubscriptionId>,
     /// The peer of the relay session must be asked to identify itself.
@@ -179,6 +181,7 @@ impl StreamOwner {
             held_back: HoldBackQueue::default(),
             wanted: None,
             order: SequenceOrder::of(&settings.identity, settings.order),
+            archived_through: 0,
             own: None,
             greet_due: false,
             has_local_secondary: false,

@@ -23,6 +23,10 @@ impl GapLog {
     /// Adds a gap that follows the record with this sequence; with 0, the next record carries it.
     pub(crate) fn add(&mut self, gap: ReportedGap, after_sequence: u64) {
         self.revision += 1;
+        if matches!(gap.cause, GapCause::BufferFull | GapCause::SpillDamaged | GapCause::RecordRejected) {
+            // The lost records may be those that filled a gap.
+            self.entries.extract_if(self.sent.., |(_, entry)| entry.filled).for_each(drop);
+        }
         let is_full = self.entries.len() >= ENTRIES_MAX;
         // Messages are dropped and rejected one at a time.
         let is_piecemeal = matches!(gap.cause, GapCause::BufferFull | GapCause::RecordRejected);
@@ -42,8 +46,17 @@ impl GapLog {
         }
     }
 
-    /// Begins a new epoch, whose first record carries all entries.
+    /// Withdraws a gap, in the transaction of the record that follows this sequence. Without space, the gap stays open.
+    pub(crate) fn withdraw(&mut self, gap: ReportedGap, after_sequence: u64) {
+        if self.entries.len() < ENTRIES_MAX {
+            self.revision += 1;
+            self.entries.push((after_sequence, ReportedGap { filled: true, ..gap }));
+        }
+    }
+
+    /// Begins a new epoch, whose first record carries all gaps. The records that filled a gap may not have survived.
     pub(crate) fn begin_epoch(&mut self) {
+        self.entries.retain(|(_, entry)| !entry.filled);
         for (after_sequence, _) in &mut self.entries {
             *after_sequence = 0;
         }
@@ -53,6 +66,11 @@ impl GapLog {
 
     pub(crate) fn unwritten(&self) -> impl Iterator<Item = ReportedGap> {
         self.entries.iter().map(|(_, gap)| *gap)
+    }
+
+    /// Returns the entries that have not been handed to the producer.
+    pub(crate) fn unsent(&self) -> impl Iterator<Item = ReportedGap> {
+        self.unwritten().skip(self.sent)
     }
 
     pub(crate) fn revision(&self) -> u64 {
@@ -72,6 +90,8 @@ impl GapLog {
 
     /// Notes that the records up to this sequence are being handed to the producer.
     pub(crate) fn send(&mut self, last_sequence: u64, complete_through_ms: u64) {
+        // A withdrawal must not go out before its records, even if a later gap is due.
+        self.entries[self.sent..].sort_by_key(|(after, entry)| entry.filled && *after >= last_sequence);
         let due = self.entries.iter().rposition(|(after, _)| *after < last_sequence).map_or(0, |last| last + 1);
         self.sent = self.sent.max(due);
         self.batch = BatchCompleteness {
@@ -116,6 +136,26 @@ mod tests {
         assert_eq!(write(9, false), (100, 1, vec![gap]));
         assert_eq!(write(9, true), (100, 1, vec![gap]), "an aborted transaction is repeated");
         assert_eq!(write(12, true), (500, 1, vec![]));
+    }
+
+    #[test]
+    fn a_gap_is_withdrawn_only_with_the_last_record_that_fills_it() {
+        let gap = ReportedGap::new(100, 200, GapCause::NotSubscribed);
+        let later = ReportedGap::new(300, 400, GapCause::MissingNumbers);
+        let withdrawn = |after: fn(&mut GapLog)| {
+            let mut log = GapLog::default();
+            log.withdraw(gap, 8);
+            log.add(later, 0);
+            log.send(8, 500);
+            assert_eq!(log.batch().new_gaps, [later]);
+            log.committed();
+            after(&mut log);
+            log.send(9, 500);
+            log.batch().new_gaps.contains(&ReportedGap { filled: true, ..gap })
+        };
+        assert!(withdrawn(|_| {}));
+        assert!(!withdrawn(GapLog::begin_epoch));
+        assert!(!withdrawn(|log| log.add(ReportedGap::new(450, 450, GapCause::BufferFull), 0)));
     }
 
     #[test]

@@ -34,6 +34,29 @@ impl StreamOwner {
         is_level
     }
 
+    pub(crate) fn knows(&self, frame: &Frame) -> bool {
+        self.merge.knows(payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame.clone()).fingerprint)
+    }
+
+    /// Writes messages that the topic lacked when it was read, and returns the sequence of the last such record while
+    /// that is not committed.
+    pub(crate) fn write_archived(&mut self, frames: Vec<Frame>) -> Option<u64> {
+        for frame in frames {
+            let twinfeed_dedup::Frame { fingerprint, bytes, payload, .. } =
+                payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame);
+            if let Some(order) = &mut self.order {
+                order.fills(&payload.bytes);
+                // A request for a hole in the numbers may have fetched the same message meanwhile.
+                if self.merge.knows(fingerprint) {
+                    continue;
+                }
+            }
+            self.archived_through = self.merge.next_sequence();
+            self.merge.add_generated(fingerprint, bytes, payload);
+        }
+        Some(self.archived_through).filter(|last| *last > self.merge.committed_through())
+    }
+
     /// Writes the found messages whose sequence numbers are missing, and returns their count.
     pub(crate) fn backfill(&mut self, found: Vec<Frame>, now_ms: u64) -> usize {
         let Some(order) = &mut self.order else { return 0 };

@@ -75,7 +75,8 @@ impl StreamOwner {
         let state = (self.merge.complete_through_ms(), standby.mark_wanted_ms, gaps.revision());
         (standby.ledger_sent.replace(state) != Some(state)).then(|| OwnerLedger {
             complete_through_ms,
-            unwritten: gaps.unwritten().collect(),
+            // The standby does not have the messages that filled a gap.
+            unwritten: gaps.unwritten().filter(|gap| !gap.filled).collect(),
             mark_wanted_ms: standby.mark_wanted_ms,
         })
     }

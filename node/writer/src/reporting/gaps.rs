@@ -35,6 +35,14 @@ impl StreamReporter {
         self.report.tally.last_gap_at_ms = now.wall_ms();
     }
 
+    /// Reports that a period has been filled from the archive.
+    pub(crate) fn backfilled(&mut self, period_ms: (u64, u64), written: u64, message: String, now: Now) {
+        let (from_ms, to_ms) = period_ms;
+        let [from, to] = bounds(from_ms, to_ms);
+        let text = format!("the period {} is filled from the archive: {message}", between(from_ms, to_ms));
+        self.event("gap.filled", text, &[("count", written.to_string()), from, to], now);
+    }
+
     /// Has the next record carry a gap.
     pub(super) fn log_gap(&mut self, cause: GapCause, from_ms: u64, to_ms: u64) {
         self.gaps.add(ReportedGap::new(from_ms, to_ms, cause), 0);

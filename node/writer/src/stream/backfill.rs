@@ -2,6 +2,7 @@
 
 use super::WriterStream;
 use crate::{
+    completeness::ReportedGap,
     event::Event,
     frame::Frame,
     io::{Now, Output},
@@ -32,6 +33,23 @@ impl WriterStream {
     pub(crate) fn insert(&mut self, subscription: u64, frames: Vec<Frame>, frame: Frame, now: Now) -> bool {
         self.take_frames(subscription, frames, now);
         !self.is_leaving && self.owner().is_some_and(|owner| owner.insert(frame))
+    }
+
+    /// See [`crate::Fact::Archived`].
+    pub(crate) fn archived(&mut self, frames: Vec<Frame>, filled: &[ReportedGap]) {
+        let Some(owner) = self.owner() else { return };
+        let last_sequence = owner.write_archived(frames).unwrap_or(0);
+        for gap in filled {
+            self.reporter.gaps.withdraw(*gap, last_sequence.saturating_sub(1));
+        }
+    }
+
+    pub(crate) fn has_written_archived(&self) -> bool {
+        matches!(&self.phase, StreamPhase::Owner(owner) if owner.archived_through <= owner.merge.committed_through())
+    }
+
+    pub(crate) fn knows(&self, frame: &Frame) -> bool {
+        matches!(&self.phase, StreamPhase::Owner(owner) if owner.knows(frame))
     }
 
     pub(crate) fn next_backfill(&mut self, now: Now) -> Option<Output> {

@@ -1,7 +1,11 @@
 //! The writer's interface for marks and completeness.
 
 use super::Writer;
-use crate::{Fact, Now, Output, Relayed, StreamId, completeness::BatchCompleteness};
+use crate::{
+    Fact, Now, Output, Relayed, StreamId,
+    completeness::{BatchCompleteness, ReportedGap},
+    frame::Frame,
+};
 
 impl Writer {
     /// Declares that this node's connections supply [`Fact::Marked`]. Otherwise a connection is presumed to be alive when
@@ -38,6 +42,12 @@ impl Writer {
             }
             Fact::NamesAdded { stream, names } => self.with(stream, now, |stream, _| stream.names_added(&names)),
             Fact::AnnounceCompleteness(stream) => self.with(stream, now, |stream, _| stream.announce_completeness(now)),
+            Fact::Archived { stream, frames, filled } => {
+                self.with(stream, now, |stream, _| stream.archived(frames, &filled))
+            }
+            Fact::Backfilled { stream, from_ms, to_ms, written, message } => {
+                self.with(stream, now, |stream, _| stream.reporter.backfilled((from_ms, to_ms), written, message, now));
+            }
         }
         std::mem::take(&mut self.outputs)
     }
@@ -63,6 +73,21 @@ impl Writer {
     /// Returns what the stream's records in the latest [`Output::Write`] say about completeness.
     pub fn batch_completeness(&self, stream: StreamId) -> Option<&BatchCompleteness> {
         Some(self.streams.get(&stream)?.reporter.gaps.batch())
+    }
+
+    /// Returns the stream's gaps and withdrawals that wait for a record to carry them.
+    pub fn unsent_gaps(&self, stream: StreamId) -> Vec<ReportedGap> {
+        self.streams.get(&stream).map(|stream| stream.reporter.gaps.unsent().collect()).unwrap_or_default()
+    }
+
+    /// Returns whether an owner has committed, or dropped, every message of [`Fact::Archived`].
+    pub fn has_written_archived(&self, stream: StreamId) -> bool {
+        self.streams.get(&stream).is_some_and(|stream| stream.has_written_archived())
+    }
+
+    /// Returns whether an owner has recently accepted a message that equals this frame.
+    pub fn knows(&self, stream: StreamId, frame: &Frame) -> bool {
+        self.streams.get(&stream).is_some_and(|stream| stream.knows(frame))
     }
 
     /// Returns the time through which the stream is complete or its gaps are reported, in Unix ms; on an owner.
