@@ -32,6 +32,8 @@ pub const WEBSOCKET_CLASS: ConnectorClass = ConnectorClass::stream(
         KeyTable::new("Added by Twinfeed: further rules for connections", crate::connection_keys::CONNECTION_TABLE)
             .in_group(TWINFEED_GROUP),
         KeyTable::new("Added by Twinfeed: symbols", crate::symbol_keys::SYMBOL_TABLE).in_group(TWINFEED_GROUP),
+        KeyTable::new("Added by Twinfeed: archives and order books", crate::archive_keys::ARCHIVE_TABLE)
+            .in_group(TWINFEED_GROUP),
         KeyTable::new("Kafka Connect framework keys", framework::STREAM_TABLE).in_group(TWINFEED_GROUP),
     ],
 )

@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+pub mod archive_keys;
 pub mod calendar;
 pub mod classes;
 pub mod command;

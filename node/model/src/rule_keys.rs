@@ -111,7 +111,7 @@ pub(super) const RULE_TABLE: &[Key] = &[
     Key::new(
         SNAPSHOT_INTERVAL_MS,
         KeyKind::Number { min: 0, max: DAY_MS },
-        "Interval in milliseconds at which a further connection fetches fresh snapshots for the topic; 0 disables it.",
+        "Interval in milliseconds at which fresh snapshots are fetched for the topic, from twinfeed.snapshot.url or over a further connection; 0 disables it.",
     )
     .or("0")
     .long()

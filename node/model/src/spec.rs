@@ -2,7 +2,9 @@
 //! is stored, workers build their roles from it, and displays go through `redaction`.
 //! Pure: it reads no file, no environment and no clock; references to secrets stay references.
 
+mod archive;
 mod backfill;
+mod books;
 mod buffer;
 mod compression;
 mod connection_rules;
@@ -18,6 +20,7 @@ mod options;
 mod policy;
 mod records;
 mod registry;
+mod request;
 mod rules;
 mod symbol_template;
 mod symbols;
@@ -47,7 +50,9 @@ use super::{
 pub use crate::deprecated::spec::*;
 
 pub use super::{feed_url::public_url, redaction::redacted_config};
+pub use archive::{ArchiveSpec, Paging};
 pub use backfill::{BackfillSpec, CHANNEL};
+pub use books::{BookSpec, BookUpdate};
 pub use compression::Compression;
 pub use connection_rules::*;
 pub use errors::ErrorPolicy;
@@ -59,6 +64,7 @@ pub use options::FeedOptions;
 pub use policy::{PartitionChoice, RecordPolicy};
 pub use records::{RecordSpec, TopicsByValue};
 pub use registry::{RegistryLogin, RegistrySpec};
+pub use request::RequestSpec;
 pub use rules::FeedRules;
 pub use rules::{ChannelSpec, CursorSpec, SplitSpec};
 use symbol_template::SymbolItem;

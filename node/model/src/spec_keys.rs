@@ -357,15 +357,14 @@ pub(super) const TWINFEED_TABLE: &[Key] = &[
     Key::new(
         BACKFILL_URL,
         KeyKind::Text,
-        "With twinfeed.dedup.mode=sequence: URL from which to fetch missing messages once they are reported as a gap: \
-         https://api.example.org/trades?symbol={channel}&fromId={from}&limit={count}. {from}, {to} and {count} describe the missing numbers, \
-         and {channel} is the value at twinfeed.dedup.sequence.by. Fetched messages are written after later ones, with subscription number 0. \
-         At most five requests are sent each second. \
-         May contain references.",
+        "URL of the provider's archive, from which gaps are filled: https://api.example.org/trades?symbol={symbol}&start={from_ms}&end={to_ms}. \
+         A period is named by {from_ms}, {from_s} or {from_iso}, or {cursor}, and by {to_ms}, {to_s} or {to_iso}. With twinfeed.dedup.mode=sequence, \
+         {from}, {to} and {count} can instead name the missing numbers, and {channel} the value at twinfeed.dedup.sequence.by. \
+         Fetched messages are written after later ones, with subscription number 0. May contain references.",
     )
     .low()
     .secrecy(Secrecy::Url)
-    .references(References::Secrets),
+    .references(References::UpgradeTemplate),
     Key::new(
         BACKFILL_LIST,
         KeyKind::Text,

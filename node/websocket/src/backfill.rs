@@ -1,82 +1,181 @@
-//! Fetches messages that no connection delivered from the feed provider's HTTP archive. Called by `pipeline`; the
-//! writer decides which of the messages to use.
+//! Fetches messages that no connection delivered from the feed provider's HTTP archive. Called by `pipeline`, which
+//! decides which of the messages to write.
 
-use form_urlencoded::byte_serialize;
-use serde_json::value::RawValue;
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::{Instant, sleep_until};
 use twinfeed_model::{
-    feed_url::Endpoint,
+    archive_keys::BACKFILL_BYTES_MAX,
     frame::{Frame, FrameKind},
     reply::ReplyTemplate,
-    spec::{BackfillSpec, CHANNEL},
+    spec::{ArchiveSpec, CHANNEL},
 };
-use twinfeed_net::{Error, HttpError, Redactor, Request};
+use twinfeed_net::Redactor;
 use twinfeed_runtime::clock::wall_ns;
-use twinfeed_writer::BackfillRange;
+use twinfeed_writer::{BackfillRange, Backoff};
 
-use super::{dial::client_for, session::Subscription};
+use super::{
+    archive_pages::Pages,
+    escaping::Place,
+    http_request::{Placeholders, RequestError, in_json_string, send},
+    session::Subscription,
+};
 
-/// Maximum size of a response: a few thousand messages.
-const RESPONSE_BYTES_MAX: usize = 4 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The pauses of all requests while the archive is overloaded or cannot be reached, unless it asks for longer ones.
+const OUTAGE_BACKOFF: Backoff = Backoff::from_millis(500, 30_000);
 
-/// Fetches the archived messages for a range of sequence numbers. The result may include other messages.
+/// What to ask an archive for.
+#[derive(Debug, Clone, Default)]
+pub struct ArchiveQuery(Placeholders);
+
+impl ArchiveQuery {
+    /// Asks for a range of sequence numbers.
+    pub fn numbers(range: &BackfillRange) -> Self {
+        let mut values = Placeholders::default();
+        values.set("{from}", range.from);
+        values.set("{to}", range.to);
+        values.set("{count}", (range.to - range.from).saturating_add(1));
+        values.set(CHANNEL, &range.channel);
+        Self(values)
+    }
+
+    /// Asks for a period in Unix milliseconds, of one symbol or of the whole feed.
+    pub fn period(from_ms: u64, to_ms: u64, symbol: Option<&str>, cursor: Option<&str>) -> Self {
+        let iso = |at_ms: u64| {
+            let time = i64::try_from(at_ms).ok().and_then(|at_ms| jiff::Timestamp::from_millisecond(at_ms).ok());
+            format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX))
+        };
+        let mut values = symbol.map(Placeholders::of_symbol).unwrap_or_default();
+        values.set("{from_ms}", from_ms);
+        values.set("{to_ms}", to_ms);
+        values.set("{from_s}", from_ms / 1_000);
+        values.set("{to_s}", to_ms.div_ceil(1_000));
+        values.set("{from_iso}", iso(from_ms));
+        values.set("{to_iso}", iso(to_ms));
+        values.set("{cursor}", cursor.unwrap_or_default());
+        Self(values)
+    }
+}
+
+/// A feed's archive. Clones share the limit on requests.
+#[derive(Debug, Clone)]
+pub struct Archive {
+    feed: Subscription,
+    spec: Arc<ArchiveSpec>,
+    next_request_at: Arc<Mutex<Instant>>,
+}
+
+impl Archive {
+    pub fn new(feed: Subscription, spec: ArchiveSpec) -> Self {
+        Self { feed, spec: Arc::new(spec), next_request_at: Arc::new(Mutex::new(Instant::now())) }
+    }
+
+    pub fn spec(&self) -> &ArchiveSpec {
+        &self.spec
+    }
+
+    /// Fetches all pages of a query. The result may include other messages than those asked for. During an outage, each
+    /// request is tried up to `attempts` times.
+    ///
+    /// # Errors
+    /// A request has failed, a response cannot be read, or the messages have more than `bytes_max` bytes.
+    pub async fn fetch(
+        &self,
+        query: &ArchiveQuery,
+        attempts: u32,
+        bytes_max: usize,
+    ) -> Result<Vec<Frame>, RequestError> {
+        let mut values = query.0.clone();
+        let template = self.message_template(&values).await?;
+        let first = self.spec.paging.as_ref().map(|paging| values.fill(&paging.first, Place::Verbatim));
+        let mut pages = Pages::new(&self.spec, first.unwrap_or_default());
+        let mut frames = Vec::new();
+        let mut bytes = 0;
+        while let Some(page) = pages.next() {
+            values.set("{page}", page);
+            let body = self.request(&values, attempts).await?;
+            let items = pages.read(&body);
+            for item in items.map_err(|why| RequestError::new(format!("{} {why}", self.spec.request.public_url)))? {
+                let text = template.as_ref().map(|template| template.to(item.as_bytes())).unwrap_or(item);
+                if self.feed.spec.rules.messages.filter.as_ref().is_none_or(|filter| filter.is(text.as_bytes())) {
+                    bytes += text.len();
+                    frames.push(Frame { kind: FrameKind::Text, payload: text.into(), received_at_ns: wall_ns() });
+                }
+            }
+            if bytes > bytes_max {
+                let limit = self.spec.bytes_max;
+                let reason = format!("the messages have more than {limit} bytes; raise {BACKFILL_BYTES_MAX}");
+                return Err(RequestError { reason, concerns_all: true, retry_after: None });
+            }
+        }
+        Ok(frames)
+    }
+
+    async fn request(&self, values: &Placeholders, attempts: u32) -> Result<bytes::Bytes, RequestError> {
+        let interval = Duration::from_secs_f64(60.0 / self.spec.requests_per_minute as f64);
+        let mut pause = OUTAGE_BACKOFF.first();
+        let mut attempt = 1;
+        loop {
+            // Another caller may postpone the turn meanwhile.
+            while let Some(at) = self.take_turn(interval) {
+                sleep_until(at).await;
+            }
+            let error = match send(&self.feed, &self.spec.request, values, RESPONSE_BYTES_MAX).await {
+                Err(error) if error.concerns_all => error,
+                result => return result,
+            };
+            self.postpone(pause.max(error.retry_after.unwrap_or_default()));
+            if attempt >= attempts {
+                return Err(error);
+            }
+            pause = OUTAGE_BACKOFF.after(pause);
+            attempt += 1;
+        }
+    }
+
+    /// Takes the next turn if it is due, and otherwise returns when it will be.
+    fn take_turn(&self, interval: Duration) -> Option<Instant> {
+        let mut next = self.next_request_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        if *next > now {
+            return Some(*next);
+        }
+        *next = now + interval;
+        None
+    }
+
+    fn postpone(&self, pause: Duration) {
+        let mut next = self.next_request_at.lock().unwrap_or_else(PoisonError::into_inner);
+        *next = (*next).max(Instant::now() + pause);
+    }
+
+    /// Returns the template of a message, with its references resolved and its placeholders filled in.
+    async fn message_template(&self, values: &Placeholders) -> Result<Option<ReplyTemplate<String>>, RequestError> {
+        let Some(template) = &self.spec.message else { return Ok(None) };
+        let mut texts = Vec::new();
+        for text in template.texts() {
+            let resolved = self.feed.dial.secret_reader().resolve(text, &mut Redactor::default()).await?;
+            let parts = values.parts(&resolved).into_iter();
+            texts.push(
+                parts
+                    .flat_map(|(literal, value)| [literal.to_owned(), value.map(in_json_string).unwrap_or_default()])
+                    .collect(),
+            );
+        }
+        Ok(Some(template.with_texts(texts)))
+    }
+}
+
+/// Fetches the archived messages for a range of sequence numbers, with one GET. The result may include other messages.
 ///
 /// # Errors
 /// The reason why the request failed, without any secret.
 pub async fn backfill(feed: &Subscription, numbers: &BackfillRange) -> Result<Vec<Frame>, String> {
     let spec = feed.spec.backfill.as_ref().ok_or("no backfill URL is configured")?;
-    let reason = |error: Error| error.reason();
-    let secrets = feed.dial.secret_reader();
-    let mut sent = Redactor::default();
-    let url = secrets.resolve(&spec.url.text, &mut sent).await.map_err(reason)?;
-    let in_url = |name: &str| byte_serialize(name.as_bytes()).collect::<String>();
-    let endpoint = Endpoint::parse(&fill_template(&url, numbers, in_url))
-        .map_err(|_| format!("{} is not a valid URL once its references are resolved", spec.url.public))?;
-    let message = match &spec.message {
-        Some(message) => {
-            let mut texts = Vec::new();
-            for text in message.texts() {
-                // Strip the surrounding quotes: the template supplies them.
-                let in_json = |name: &str| {
-                    let quoted = serde_json::Value::from(name).to_string();
-                    quoted[1..quoted.len() - 1].to_owned()
-                };
-                texts.push(fill_template(&secrets.resolve(text, &mut sent).await.map_err(reason)?, numbers, in_json));
-            }
-            Some(message.with_texts(texts))
-        }
-        None => None,
-    };
-    let request = Request { response_bytes_max: RESPONSE_BYTES_MAX, ..Request::get(&endpoint) };
-    let response = client_for(&feed.dial, &feed.spec).send(&request, &mut sent).await.map_err(|error| match error {
-        HttpError::TimedOut { .. } => format!("{} sent {}", spec.url.public, error.reason()),
-        _ => error.reason(),
-    })?;
-    if !response.status.is_success() {
-        return Err(format!("{} {}", spec.url.public, response.refusal(&sent)));
-    }
-    messages(&response.body, spec, message.as_ref())
-}
-
-/// Substitutes the missing range and its channel for the placeholders in `text`.
-fn fill_template(text: &str, numbers: &BackfillRange, name: impl Fn(&str) -> String) -> String {
-    let BackfillRange { channel, from, to } = numbers;
-    // Substitute the channel last: a feed could name a channel `{from}`.
-    text.replace("{from}", &from.to_string())
-        .replace("{to}", &to.to_string())
-        .replace("{count}", &(to - from).saturating_add(1).to_string())
-        .replace(CHANNEL, &name(channel))
-}
-
-fn messages(body: &[u8], spec: &BackfillSpec, message: Option<&ReplyTemplate<String>>) -> Result<Vec<Frame>, String> {
-    let list = match &spec.list {
-        Some(pointer) => pointer.find(body),
-        None => std::str::from_utf8(body).ok(),
-    };
-    let list = list.and_then(|list| serde_json::from_str::<Vec<&RawValue>>(list).ok());
-    let list = list.ok_or_else(|| format!("{} answered without a list of messages", spec.url.public))?;
-    let frame = |one: &RawValue| {
-        let text = message.map_or_else(|| one.get().to_owned(), |message| message.to(one.get().as_bytes()));
-        Frame { kind: FrameKind::Text, payload: text.into(), received_at_ns: wall_ns() }
-    };
-    Ok(list.into_iter().map(frame).collect())
+    let archive = Archive::new(feed.clone(), spec.into());
+    archive.fetch(&ArchiveQuery::numbers(numbers), 1, usize::MAX).await.map_err(|error| error.reason)
 }

@@ -7,10 +7,12 @@
 //! `decoding` and `intake` until the end, as often as `moderation` allows. `session` reconnects with `backoff`, from a `cursor`
 //! (whose `replay` may begin too early), or ahead of an announced disconnect (`renewal`).
 //! `marking` turns the answers to pings into marks, which follow the frames into the inbox.
-//! `backfill` fetches missed messages from an archive.
+//! `backfill` fetches missed messages from an archive, and `books` order books, both through `http_request`.
 
+mod archive_pages;
 mod backfill;
 mod backoff;
+mod books;
 mod calls;
 mod channels;
 mod connection;
@@ -24,6 +26,7 @@ mod dial;
 mod escaping;
 mod guard;
 mod headers;
+mod http_request;
 mod intake;
 mod lists;
 mod marking;
@@ -46,9 +49,11 @@ mod upgrade;
 mod values;
 mod websocket_error;
 
-pub use backfill::backfill;
+pub use backfill::{Archive, ArchiveQuery, backfill};
+pub use books::fetch_book;
 pub use context::{CursorReader, StreamContext};
 pub use deprecated::*;
+pub use http_request::RequestError;
 pub use moderation::{READ_PERIOD, ReadPeriod};
 pub use outlet::{FailureCause, SessionEvent};
 pub use session::{Session, SessionHandle, Subscription, inbox};

@@ -1,4 +1,4 @@
-//! Backfill settings: where to fetch messages that neither subscription delivered, and how to convert the response.
+//! The released settings of an archive that is asked by sequence number. `archive` has the complete ones.
 
 use super::ConfigReader;
 use crate::{feed_url::FeedUrl, message_match::Pointer, reply::ReplyTemplate, spec_keys as keys};
@@ -18,25 +18,22 @@ pub struct BackfillSpec {
 }
 
 impl ConfigReader<'_> {
+    /// Returns the released form of an archive that is asked by sequence number. `archive` reports the errors of its keys.
     pub(super) fn backfill(&mut self) -> Option<BackfillSpec> {
-        let list = self.pointer(keys::BACKFILL_LIST);
-        let message = self.backfilled_message();
-        let Some(text) = self.text(keys::BACKFILL_URL) else {
-            for key in [keys::BACKFILL_LIST, keys::BACKFILL_MESSAGE] {
-                if self.config.contains_key(key) {
-                    self.lacks(key, keys::BACKFILL_URL);
-                }
-            }
-            return None;
-        };
+        let text = self.text(keys::BACKFILL_URL).filter(|_| !self.asks_archive_by_period())?;
         let by = self.text(keys::DEDUP_SEQUENCE_BY).unwrap_or_default();
-        let has_numbers = self.text(keys::DEDUP_MODE).as_deref() == Some("sequence");
+        let has_numbers = self.has_value(keys::DEDUP_MODE, "sequence");
         if has_numbers && text.contains(CHANNEL) && (by.is_empty() || by.contains(',')) {
             let message = format!("{CHANNEL} needs exactly one JSON pointer in {}", keys::DEDUP_SEQUENCE_BY);
             self.error(keys::BACKFILL_URL, message, "set that key to one pointer, such as /s");
         }
-        let url = self.http_url(keys::BACKFILL_URL, &text, "https://api.example.org/trades?fromId={from}")?;
-        Some(BackfillSpec { url, list, message })
+        let mut unchecked = ConfigReader::new(self.config);
+        let url = unchecked.http_url(keys::BACKFILL_URL, &text, "")?;
+        Some(BackfillSpec {
+            url,
+            list: unchecked.pointer(keys::BACKFILL_LIST),
+            message: unchecked.backfilled_message(),
+        })
     }
 
     /// Reads a JSON pointer.
@@ -46,18 +43,6 @@ impl ConfigReader<'_> {
             Ok(pointer) => Some(pointer),
             Err(why) => {
                 self.invalid(key, &text, &why, "for example /data/u");
-                None
-            }
-        }
-    }
-
-    fn backfilled_message(&mut self) -> Option<ReplyTemplate> {
-        let key = keys::BACKFILL_MESSAGE;
-        match ReplyTemplate::parse(&self.text(key)?) {
-            Ok(message) => Some(message),
-            Err(why) => {
-                let message = format!("Invalid value for configuration {key}: {why}");
-                self.error(key, message, r#"for example {"t":{{/id}},"p":{{/price}}}"#);
                 None
             }
         }

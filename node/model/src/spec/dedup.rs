@@ -6,16 +6,13 @@ use super::ConfigReader;
 use crate::{rule_keys::DEDUP_FIELDS_PATTERN, spec_keys as keys};
 
 const FIELDS: [&str; 3] = [keys::DEDUP_FIELDS_INCLUDE, keys::DEDUP_FIELDS_EXCLUDE, DEDUP_FIELDS_PATTERN];
-const NUMBERS: [&str; 9] = [
+const NUMBERS: [&str; 6] = [
     keys::DEDUP_SEQUENCE_FIELD,
     keys::DEDUP_SEQUENCE_BY,
     keys::DEDUP_SEQUENCE_PREVIOUS,
     keys::DEDUP_SEQUENCE_FIRST,
     keys::DEDUP_HOLDBACK_MS,
     keys::DEDUP_LOST_WAIT_MS,
-    keys::BACKFILL_URL,
-    keys::BACKFILL_LIST,
-    keys::BACKFILL_MESSAGE,
 ];
 
 /// Builds a field selection from JSON pointers.

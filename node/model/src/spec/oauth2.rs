@@ -105,8 +105,9 @@ impl ConfigReader<'_> {
         Secret::new(value.replace(TOKEN_REFERENCE, "x"))
     }
 
-    /// Returns whether the configuration contains an explicit reference to the token.
+    /// Returns whether the configuration says where the feed gets the token. Requests for an archive or a book do not count.
     pub(super) fn places_token(&self) -> bool {
-        self.config.iter().any(|(key, value)| takes_token(key) && value.contains(TOKEN_REFERENCE))
+        let is_of_feed = |key: &str| !key.starts_with("twinfeed.backfill.") && !key.starts_with("twinfeed.snapshot.");
+        self.config.iter().any(|(key, value)| takes_token(key) && is_of_feed(key) && value.contains(TOKEN_REFERENCE))
     }
 }

@@ -1,7 +1,7 @@
 //! The settings of a feed that [`FeedSpec`](super::FeedSpec) does not hold. That struct is released with public fields, so
 //! a new field would break the programs that construct it.
 
-use super::{ConfigReader, ConnectionRules, SymbolRules};
+use super::{ArchiveSpec, BookSpec, ConfigReader, ConnectionRules, SymbolRules};
 use crate::connector::Config;
 
 /// Further settings of a feed. The default has none.
@@ -10,6 +10,8 @@ use crate::connector::Config;
 pub struct FeedOptions {
     pub symbols: SymbolRules,
     pub connection: ConnectionRules,
+    pub archive: Option<ArchiveSpec>,
+    pub books: Option<BookSpec>,
 }
 
 impl FeedOptions {
@@ -31,6 +33,12 @@ impl FeedOptions {
 
 impl ConfigReader<'_> {
     pub(super) fn feed_options(&mut self) -> FeedOptions {
-        FeedOptions { symbols: self.symbol_rules(), connection: self.connection_rules() }
+        let symbols = self.symbol_rules();
+        FeedOptions {
+            connection: self.connection_rules(),
+            archive: self.archive(&symbols),
+            books: self.books(&symbols),
+            symbols,
+        }
     }
 }

@@ -248,7 +248,9 @@ impl ConfigReader<'_> {
     }
 
     fn snapshot(&mut self) -> Option<SnapshotSpec> {
-        self.needs(keys::SNAPSHOT_MATCH, &[keys::SNAPSHOT_INTERVAL_MS]);
+        if !self.is_given(crate::archive_keys::SNAPSHOT_URL) {
+            self.needs(keys::SNAPSHOT_MATCH, &[keys::SNAPSHOT_INTERVAL_MS]);
+        }
         let interval_ms = self.unsigned(keys::SNAPSHOT_INTERVAL_MS);
         if (1..SNAPSHOT_INTERVAL_MS_MIN).contains(&interval_ms) {
             let why = format!("Value must be 0, or at least {SNAPSHOT_INTERVAL_MS_MIN}");

@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "tests spawn their own servers")]
 
+mod archive;
 mod backfill;
 mod compressed;
 mod conversation;

@@ -1,0 +1,227 @@
+//! How the provider's archive is asked for the messages of a gap (docs/backfill.md).
+
+use super::{
+    BackfillSpec, CHANNEL, ConfigReader, CursorSpec, SymbolRules, names_a_symbol,
+    request::{RequestKeys, RequestSpec},
+};
+use crate::{
+    archive_keys as keys,
+    message_match::Pointer,
+    reply::ReplyTemplate,
+    rule_keys::CURSOR_FIELD,
+    spec_keys::{BACKFILL_LIST, BACKFILL_MESSAGE, BACKFILL_URL, DEDUP_MODE},
+    symbol_keys::SYMBOLS,
+};
+
+const NUMBERS: [&str; 4] = ["{from}", "{to}", "{count}", CHANNEL];
+const STARTS: [&str; 4] = ["{from_ms}", "{from_s}", "{from_iso}", CURSOR];
+const ENDS: [&str; 3] = ["{to_ms}", "{to_s}", "{to_iso}"];
+const CURSOR: &str = "{cursor}";
+const PAGE: &str = "{page}";
+pub(super) const SYMBOL_PLACEHOLDERS: [&str; 3] = ["{symbol}", "{symbol_lower}", "{symbol_upper}"];
+
+const REQUEST_KEYS: RequestKeys = RequestKeys {
+    url: BACKFILL_URL,
+    method: keys::BACKFILL_METHOD,
+    headers: keys::BACKFILL_HEADERS,
+    body: keys::BACKFILL_BODY,
+};
+
+/// A provider's archive of past messages.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ArchiveSpec {
+    pub request: RequestSpec,
+    /// The list of messages in a response; `None`: the response is the list.
+    pub list: Option<Pointer>,
+    /// The template that turns an item of the list into a message; `None`: the item is the message.
+    pub message: Option<ReplyTemplate>,
+    /// The request names sequence numbers. Otherwise it names a period or a cursor.
+    pub is_by_number: bool,
+    /// The request names the cursor of the last record before the gap.
+    pub uses_cursor: bool,
+    /// The request names the end of the period.
+    pub has_end: bool,
+    /// Each symbol needs its own requests.
+    pub is_per_symbol: bool,
+    pub paging: Option<Paging>,
+    /// The cursor to store in records, if the feed itself has none.
+    pub cursor: Option<CursorSpec>,
+    pub requests_per_minute: u64,
+    pub margin_ms: u64,
+    pub age_ms_max: u64,
+    pub bytes_max: usize,
+}
+
+/// The values of `{page}`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Paging {
+    /// The first value, which may contain other placeholders.
+    pub first: String,
+    /// Where a response has the next value.
+    pub in_response: Option<Pointer>,
+    /// Where the last item of a response has it. Without either pointer, the pages are numbered.
+    pub in_last_item: Option<Pointer>,
+}
+
+impl From<&BackfillSpec> for ArchiveSpec {
+    /// Returns the archive that the released settings describe: a GET by sequence number, without a limit on requests.
+    fn from(spec: &BackfillSpec) -> Self {
+        let url = spec.url.text.expose().replacen("ws", "http", 1);
+        Self {
+            request: RequestSpec::get(&url, spec.url.public.clone()),
+            list: spec.list.clone(),
+            message: spec.message.clone(),
+            is_by_number: true,
+            uses_cursor: false,
+            has_end: false,
+            is_per_symbol: false,
+            paging: None,
+            cursor: None,
+            requests_per_minute: u64::MAX,
+            margin_ms: 0,
+            age_ms_max: 0,
+            bytes_max: usize::MAX,
+        }
+    }
+}
+
+impl ConfigReader<'_> {
+    /// Returns whether the archive is asked for a period or from a cursor, and not for sequence numbers.
+    pub(super) fn asks_archive_by_period(&self) -> bool {
+        STARTS.iter().chain(&ENDS).any(|placeholder| self.archive_request_uses(placeholder))
+    }
+
+    fn archive_request_uses(&self, placeholder: &str) -> bool {
+        let texts = [BACKFILL_URL, keys::BACKFILL_HEADERS, keys::BACKFILL_BODY, keys::BACKFILL_PAGE_FIRST];
+        texts.iter().filter_map(|key| self.config.get(*key)).any(|text| text.contains(placeholder))
+    }
+
+    pub(super) fn archive(&mut self, symbols: &SymbolRules) -> Option<ArchiveSpec> {
+        if !self.is_given(BACKFILL_URL) {
+            let names = keys::ARCHIVE_TABLE.iter().map(|key| key.name);
+            let others = names.filter(|name| name.starts_with("twinfeed.backfill."));
+            for key in others.chain([BACKFILL_LIST, BACKFILL_MESSAGE]) {
+                if self.is_given(key) {
+                    self.lacks(key, BACKFILL_URL);
+                }
+            }
+            return None;
+        }
+        let placeholders = [&NUMBERS[..], &STARTS, &ENDS, &SYMBOL_PLACEHOLDERS, &[PAGE]].concat();
+        self.check_placeholders(keys::BACKFILL_PAGE_FIRST, &placeholders);
+        let request = self.request(&REQUEST_KEYS, &placeholders)?;
+        let is_per_symbol = request.texts().any(names_a_symbol);
+        let spec = ArchiveSpec {
+            list: self.pointer(BACKFILL_LIST),
+            message: self.backfilled_message(),
+            is_by_number: !self.asks_archive_by_period(),
+            uses_cursor: self.archive_request_uses(CURSOR),
+            has_end: ENDS.iter().any(|placeholder| request.uses(placeholder)),
+            is_per_symbol,
+            paging: self.paging(&request),
+            cursor: self.pointer(keys::BACKFILL_CURSOR_FIELD).map(|field| CursorSpec {
+                field,
+                parameter: None,
+                initial: None,
+                rewind: 0,
+            }),
+            requests_per_minute: self.unsigned(keys::BACKFILL_RATE),
+            margin_ms: self.unsigned(keys::BACKFILL_MARGIN_MS),
+            age_ms_max: self.unsigned(keys::BACKFILL_AGE_MAX_MS),
+            bytes_max: usize::try_from(self.unsigned(keys::BACKFILL_BYTES_MAX)).unwrap_or(usize::MAX),
+            request,
+        };
+        if let Some((message, hint)) = self.archive_conflict(&spec, symbols) {
+            self.error(BACKFILL_URL, message, hint);
+        }
+        Some(spec)
+    }
+
+    /// Returns the first reason why the request cannot be filled in, and what to do.
+    fn archive_conflict(&self, spec: &ArchiveSpec, symbols: &SymbolRules) -> Option<(String, String)> {
+        let number = NUMBERS.iter().find(|placeholder| self.archive_request_uses(placeholder));
+        let has_feed_cursor = self.is_given(CURSOR_FIELD);
+        let message_names_symbol = self.config.get(BACKFILL_MESSAGE).is_some_and(|text| names_a_symbol(text));
+        Some(match number {
+            _ if spec.is_by_number && !self.has_value(DEDUP_MODE, "sequence") => (
+                format!(
+                    "Configuration {BACKFILL_URL} names no period or cursor, so it has no effect without sequence numbers"
+                ),
+                format!("use {{from_ms}} and {{to_ms}}, or {CURSOR}, or set {DEDUP_MODE}=sequence"),
+            ),
+            _ if spec.is_by_number && (spec.is_per_symbol || spec.paging.is_some()) => (
+                "A request by sequence number has no {symbol} and no {page}".to_owned(),
+                format!("use {CHANNEL}; the rest of a partial answer is requested without paging"),
+            ),
+            Some(number) if !spec.is_by_number => (
+                format!("{number} belongs to a request by sequence number, but this one names a period or a cursor"),
+                "remove one of the two kinds of placeholder".to_owned(),
+            ),
+            _ if !spec.is_by_number && !STARTS.iter().any(|start| self.archive_request_uses(start)) => (
+                "The request names the end of the gap, but not its start".to_owned(),
+                format!("add one of {}", STARTS.join(", ")),
+            ),
+            _ if self.has_value(DEDUP_MODE, "none") => (
+                format!("An archive cannot be combined with {DEDUP_MODE}=none, because gaps are not reliably found"),
+                format!("remove {BACKFILL_URL}"),
+            ),
+            _ if spec.is_per_symbol && symbols.names.is_empty() => {
+                (format!("{{symbol}} needs the list {SYMBOLS}"), format!("set {SYMBOLS}"))
+            }
+            _ if message_names_symbol && !spec.is_per_symbol => (
+                format!("{BACKFILL_MESSAGE} contains {{symbol}}, but the request is not for one symbol"),
+                "copy the symbol from the item, as in {{/symbol}}".to_owned(),
+            ),
+            _ if spec.is_per_symbol && spec.uses_cursor => (
+                format!("{CURSOR} is the position of the whole stream, so it cannot be combined with {{symbol}}"),
+                "ask for a period instead, with {from_ms} and {to_ms}".to_owned(),
+            ),
+            _ if spec.uses_cursor && spec.cursor.is_none() && !has_feed_cursor => {
+                (format!("{CURSOR} needs a cursor in the records"), format!("set {}", keys::BACKFILL_CURSOR_FIELD))
+            }
+            _ if spec.cursor.is_some() && (has_feed_cursor || !spec.uses_cursor) => (
+                format!("{} is used only for {CURSOR}, and only without {CURSOR_FIELD}", keys::BACKFILL_CURSOR_FIELD),
+                format!("remove {}", keys::BACKFILL_CURSOR_FIELD),
+            ),
+            _ => return None,
+        })
+    }
+
+    fn paging(&mut self, request: &RequestSpec) -> Option<Paging> {
+        let in_response = self.pointer(keys::BACKFILL_PAGE_FIELD);
+        let in_last_item = self.pointer(keys::BACKFILL_PAGE_MESSAGE_FIELD);
+        let first = self.text(keys::BACKFILL_PAGE_FIRST);
+        if !request.uses(PAGE) {
+            for key in [keys::BACKFILL_PAGE_FIRST, keys::BACKFILL_PAGE_FIELD, keys::BACKFILL_PAGE_MESSAGE_FIELD] {
+                if self.is_given(key) {
+                    self.lacks(key, "{page} in the request");
+                }
+            }
+            return None;
+        }
+        if in_response.is_some() && in_last_item.is_some() {
+            let hint = format!("remove it, or {}", keys::BACKFILL_PAGE_FIELD);
+            self.error(keys::BACKFILL_PAGE_MESSAGE_FIELD, "The next page can be named in only one place", hint);
+        }
+        let is_numbered = in_response.is_none() && in_last_item.is_none();
+        let first = first.unwrap_or_else(|| if is_numbered { "1" } else { "" }.to_owned());
+        if is_numbered && first.parse::<u32>().is_err() {
+            let hint = format!("set {} or {}", keys::BACKFILL_PAGE_FIELD, keys::BACKFILL_PAGE_MESSAGE_FIELD);
+            self.invalid(keys::BACKFILL_PAGE_FIRST, &first, "Not the number of a page", &hint);
+        }
+        Some(Paging { first, in_response, in_last_item })
+    }
+
+    pub(super) fn backfilled_message(&mut self) -> Option<ReplyTemplate> {
+        match ReplyTemplate::parse(&self.text(BACKFILL_MESSAGE)?) {
+            Ok(message) => Some(message),
+            Err(why) => {
+                let message = format!("Invalid value for configuration {BACKFILL_MESSAGE}: {why}");
+                self.error(BACKFILL_MESSAGE, message, r#"for example {"t":{{/id}},"p":{{/price}}}"#);
+                None
+            }
+        }
+    }
+}
