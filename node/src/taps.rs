@@ -1,6 +1,11 @@
 //! Taps: listeners that see one connector's messages as this node reads them. A tap never delays the messages; a slow
 //! tap misses some instead. `pipeline` publishes the messages, and `api` opens taps.
+//!
+//! [`Taps`] is all that the admin service shares with this node's streams, so it also carries requests for `backfills`.
 
+mod backfills;
+
+pub(crate) use self::backfills::{BackfillCounts, BackfillRequest, Backfills};
 pub use crate::deprecated::taps::*;
 use std::{
     collections::BTreeMap,
@@ -36,6 +41,7 @@ struct Shared {
     /// Number of open taps, across all connectors.
     open: AtomicUsize,
     by_connector: Mutex<BTreeMap<String, TapChannel>>,
+    backfills: Backfills,
 }
 
 /// The broadcast channel to the taps of one connector.
@@ -54,6 +60,10 @@ pub struct Tap {
 }
 
 impl Taps {
+    pub(crate) fn backfills(&self) -> &Backfills {
+        &self.0.backfills
+    }
+
     /// Returns whether any tap is open, on any connector. Called for every read, so it must be cheap.
     pub fn is_any_open(&self) -> bool {
         // A tap opened at this instant may miss this read, which is fine: it only sees later messages.

@@ -7,20 +7,17 @@ use tokio::time::Instant;
 use super::{Admin, Caller, Error, KAFKA_UNAVAILABLE, find_connector};
 use crate::{
     clock::wall_ms,
-    coverage::{LOOK_BACK_MS, Period, timeline},
-    kafka::{self, Target, record::stream_id},
+    coverage::{Period, timeline},
+    kafka::{self, StreamLocation, record::stream_id},
     model::{
         classes::task_class,
-        spec::{ConnectorSpec, PartitionChoice, RecordPolicy},
+        spec::{ConnectorSpec, RecordPolicy},
     },
-    records::partition_of,
 };
 
 /// Maximum number of searches that a node runs at once. Each has a thread and a Kafka consumer.
 pub(super) const SEARCHES_MAX: usize = 4;
 const PERIOD_DEFAULT: Duration = Duration::from_secs(24 * 60 * 60);
-/// Allowance for clocks that differ between the node that created a connector, its owners and Kafka.
-const CLOCK_MARGIN_MS: u64 = 60 * 60 * 1_000;
 /// A search has this much less time than its caller waits, so that it can say what it was doing.
 const REPORT_MARGIN: Duration = Duration::from_millis(100);
 
@@ -49,13 +46,12 @@ impl Admin {
         let now_ms = wall_ms();
         let last_ms = u64::try_from(last.unwrap_or(PERIOD_DEFAULT).as_millis()).unwrap_or(u64::MAX);
         let since_ms = now_ms.saturating_sub(last_ms).max(1);
-        let target = all_topics(&spec, stream_id(&options.cluster, name, connector.created), since_ms, now_ms)?;
-        let earliest_ms =
-            since_ms.saturating_sub(LOOK_BACK_MS).max(connector.created_at_ms.saturating_sub(CLOCK_MARGIN_MS));
-        // A message's own time can be arbitrarily old.
-        let timestamp_ms_min = spec.records.timestamp.is_none().then_some(earliest_ms);
+        let stream = stream_id(&options.cluster, name, connector.created);
+        let location = StreamLocation::of(&spec, RecordPolicy::of(&connector.config), stream, connector.created_at_ms);
+        let scope = location.since(since_ms, now_ms).ok_or_else(|| {
+            Error::invalid_field("last", "the connector has too many time-based topics in that period")
+        })?;
         let has_gap_topic = spec.records.gap_topic.is_some();
-        let placement = Placement::of(&spec, RecordPolicy::of(&connector.config));
 
         let permit = tokio::time::timeout_at(deadline, Arc::clone(&self.searches).acquire_owned()).await;
         let Ok(Ok(permit)) = permit else {
@@ -67,61 +63,12 @@ impl Admin {
         let _cancel_on_drop = cancel.clone().drop_guard();
         let search = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            let is_written = |topic: &str, partition: i32, count: i32| placement.is_written(topic, partition, count);
-            let scope = kafka::HistoryScope { target, is_written: &is_written, since_ms, timestamp_ms_min };
             kafka::read_history(&options, &scope, deadline.into_std() - REPORT_MARGIN, &cancel)
         });
         let history = search.await.map_err(|_| Error::NodeFailed)?.map_err(|error| unavailable(error.to_string()))?;
         // A gap topic is never compacted, and has a record for every gap.
         let may_lack_records = history.is_compacted && !has_gap_topic;
         Ok(timeline(&history.partitions, since_ms..now_ms, may_lack_records))
-    }
-}
-
-/// Returns a target with every partition of every topic that the stream may have written to in a period.
-fn all_topics(spec: &ConnectorSpec, stream: u64, since_ms: u64, now_ms: u64) -> Result<Target, Error> {
-    let mut dated = None;
-    if let Some(calendar) = spec.records.calendar() {
-        let period = since_ms.saturating_sub(LOOK_BACK_MS)..=now_ms;
-        if !calendar.can_list(&period) {
-            return Err(Error::invalid_field("last", "the connector has too many time-based topics in that period"));
-        }
-        dated = Some(Arc::new(calendar.between(period)));
-    }
-    let others = spec.records.other_topics.clone().into();
-    Ok(Target { by_key: true, others, dated, ..Target::new(&spec.topic.name, stream) })
-}
-
-/// The partitions that a connector writes to. The others may be full of other connectors' records.
-struct Placement {
-    connector: String,
-    choice: PartitionChoice,
-    /// The gap topic and the dead letter queue, of which only partition 0 is used.
-    side_topics: Vec<String>,
-}
-
-impl Placement {
-    fn of(spec: &ConnectorSpec, policy: RecordPolicy) -> Self {
-        let records = &spec.records;
-        let without_key = policy.partition.unwrap_or(PartitionChoice::Fixed(0));
-        let dead_letters = records.dead_letters.iter().map(|letters| letters.topic.clone());
-        Self {
-            connector: spec.name.clone(),
-            choice: if records.has_keys() { PartitionChoice::Spread } else { without_key },
-            side_topics: dead_letters.chain(records.gap_topic.clone()).collect(),
-        }
-    }
-
-    fn is_written(&self, topic: &str, partition: i32, count: i32) -> bool {
-        if self.side_topics.iter().any(|side_topic| side_topic == topic) {
-            return partition == 0;
-        }
-        match self.choice {
-            PartitionChoice::Fixed(number) => partition == number,
-            PartitionChoice::Stream => partition == partition_of(self.connector.as_bytes(), count),
-            // `Spread` uses every partition, which is also the safe assumption for any other choice.
-            _ => true,
-        }
     }
 }
 

@@ -63,7 +63,7 @@ pub(crate) fn comparable<'a>(snapshot: &'a ClusterSnapshot, name: &str) -> Resul
     Ok(condition)
 }
 
-fn find_running<'a>(snapshot: &'a ClusterSnapshot, name: &str, verb: &str) -> Result<&'a Connector, Error> {
+pub(super) fn find_running<'a>(snapshot: &'a ClusterSnapshot, name: &str, verb: &str) -> Result<&'a Connector, Error> {
     let connector = find_connector(snapshot, name)?;
     if snapshot.state.task_sets().contains_key(name) {
         return Err(Error::precondition(

@@ -6,6 +6,7 @@
 //! proposals and reads are forwarded to the leader.
 
 mod audit;
+mod backfill;
 mod backup;
 mod backup_file;
 mod caller;

@@ -4,6 +4,8 @@
 //! busy relay this node's own subscriptions. Work that the writer has cancelled is dropped with its future, so its
 //! result can no longer arrive.
 
+mod archives;
+mod books;
 mod commands;
 mod ledger;
 mod snapshots;
@@ -48,11 +50,11 @@ use super::{
     warm_up::WarmUp,
 };
 use crate::{
-    clock::{next_multiple, wall_ns},
+    clock::{next_multiple, wall_ms, wall_ns},
     faults::{self, Point},
     feed,
     kafka::{self, FencedProducer},
-    model::{frame::Frame, ids::StreamId},
+    model::{event::Event, frame::Frame, ids::StreamId},
     relay_session::SessionOffer,
     telemetry::traces::Span,
 };
@@ -82,6 +84,8 @@ pub(super) struct WriterActor {
     scheduler: TrafficScheduler,
     spills: WriterSpills,
     snapshots: snapshots::SnapshotFetches,
+    books: books::BookStreams,
+    archives: archives::ArchiveJobs,
     commands: mpsc::Receiver<WriterCommand>,
     offers: mpsc::Receiver<SessionOffer>,
     cancel: CancellationToken,
@@ -125,6 +129,8 @@ impl WriterActor {
             scheduler: TrafficScheduler::default(),
             spills: WriterSpills::new(options.spills.clone()),
             snapshots: snapshots::SnapshotFetches::default(),
+            books: books::BookStreams::default(),
+            archives: archives::ArchiveJobs::new(),
             options,
             cluster_version: ClusterVersion::default(),
             commands,
@@ -184,6 +190,7 @@ impl WriterActor {
                 () = flush_alarm.at(flush_at) => self.step(Input::Cut),
                 _ = ticks.tick() => self.tick(),
                 event = self.snapshots.next() => self.snapshot_event(event),
+                Some(result) = self.books.requests.next() => self.book_fetched(result),
                 () = relay_alarm.at(self.relay_send_at) => {}
                 traffic = self.scheduler.next(&mut self.connections, &mut self.relay) => self.handle_ready_traffic(traffic),
                 relayed = receive(&mut self.second_standby) => {
@@ -194,7 +201,8 @@ impl WriterActor {
             self.report_settled();
             self.send_to_peers();
         }
-        self.cancel_snapshot_fetch();
+        self.release_withheld();
+        self.archives.clear();
         // Close handshakes take as long as the feed servers need; the batch in flight must not wait for them.
         let connections = std::mem::replace(&mut self.connections, FeedConnections::new(self.options.spawner.clone()));
         tokio::join!(connections.stop(), self.drain());
@@ -232,6 +240,26 @@ impl WriterActor {
         notices.into_iter().for_each(|notice| self.step(Input::KafkaNotice(notice)));
     }
 
+    /// Reports an event of a stream that the writer does not know about.
+    fn emit(&self, stream: StreamId, kind: &str, message: String, attributes: &[(&str, String)]) {
+        let Some((setup, report)) = self.stream_table.setup(stream).zip(self.writer.report(stream)) else { return };
+        (self.options.emit)(Event {
+            at_ms: wall_ms(),
+            kind: kind.to_owned(),
+            node: setup.settings.node.clone(),
+            connector: setup.settings.connector.clone(),
+            epoch: report.epoch.0,
+            message,
+            attributes: attributes.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
+        });
+    }
+
+    /// Passes on all traffic that waits for a snapshot, before the state of a stream changes.
+    fn release_withheld(&mut self) {
+        self.cancel_snapshot_fetch();
+        self.release_books();
+    }
+
     // --- topics ----------------------------------------------------------------------------------------------------
 
     /// Switches streams to their new topics between two writes. Must run before the next flush.
@@ -263,6 +291,8 @@ impl WriterActor {
             Output::Left(stream) => {
                 self.connections.disconnect(stream);
                 self.spills.left(stream);
+                self.archives.remove(&stream);
+                self.books.streams.remove(&stream);
                 if let Some((next, since_ms)) = self.stream_table.left(stream) {
                     self.join(next);
                     if let Some(since_ms) = since_ms {
@@ -322,11 +352,19 @@ impl WriterActor {
         }
     }
 
+    /// Requests a hole in the sequence numbers at once. If that fails, the stream's archive job tries again.
     fn start_backfill(&mut self, stream: StreamId, numbers: BackfillRange) {
         let feed = self.stream_table.feed(stream).map(|(_, feed)| feed.clone());
+        let archive = self.archives.get(&stream).map(|job| job.archive.clone());
         let request = async move {
-            let Some(feed) = feed else { return Ok(Vec::new()) };
-            feed::backfill(&feed, &numbers).await
+            match (archive, feed) {
+                (Some(archive), _) => {
+                    let query = feed::ArchiveQuery::numbers(&numbers);
+                    archive.fetch(&query, 1, archive.spec().bytes_max).await.map_err(|error| error.reason)
+                }
+                (None, Some(feed)) => feed::backfill(&feed, &numbers).await,
+                (None, None) => Ok(Vec::new()),
+            }
         };
         self.backfilling.insert(stream, request.into_stream().boxed());
     }
@@ -421,7 +459,7 @@ impl WriterActor {
 
     /// Accepts a relay session. One for another epoch or role is dropped, which ends it.
     fn handle_offer(&mut self, offer: SessionOffer) {
-        self.cancel_snapshot_fetch();
+        self.release_withheld();
         match offer {
             SessionOffer::Standby { session, epoch, is_reserve: true, .. } => {
                 if self.writer.accepts_standby(epoch) {
@@ -474,10 +512,12 @@ impl WriterActor {
         }
         for id in due {
             self.announce_if_idle(id);
+            self.tick_archive(id);
             self.stream_table.publish_one(id, &self.writer);
             self.stream_table.announce_commits(id, &mut self.writer);
         }
         self.tick_snapshots();
+        self.tick_books();
     }
 
     /// Commits a stopping owner's pending messages. Not needed for safety: a standby holds the same frames.

@@ -201,6 +201,11 @@ impl FeedConnections {
         }
     }
 
+    /// Asks each of a stream's connections for a ping.
+    pub(super) fn request_pings(&self, stream: StreamId) {
+        self.connections.range(slots(stream)).for_each(|(_, connection)| connection.handle.request_ping());
+    }
+
     /// Returns the next event of any stream, or `None` while there is no connection. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<((StreamId, ConnectionSlot), SessionEvent)> {
         loop {

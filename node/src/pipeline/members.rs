@@ -118,7 +118,7 @@ impl StreamTable {
             .renewal
             .as_ref()
             .map(|_| shared.report.unwrap_or_else(|| watch::Sender::new(options.report.borrow().clone())));
-        let marks = RecordMarks::of(rules).map(Arc::new);
+        let marks = RecordMarks::of(rules, &options.feed_options).map(Arc::new);
         let member = StreamEntry {
             target,
             former_target,

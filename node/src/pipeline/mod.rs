@@ -2,12 +2,14 @@
 //!
 //! `actor` is the event loop, `members` its streams, `connections` their connections and `spills` their spill files.
 //! `producer_init` is the takeover sequence, `tails` reads the topics, `dated_topics` selects among time-based topics, and `failure`
-//! maps Kafka errors to remedies.
+//! maps Kafka errors to remedies. `archive` fills gaps, and `books` places order books that are fetched by HTTP.
 //!
 //! This module makes no decisions and does not depend on Raft. The actor gets its role from the worker, checks through
 //! a closure whether it is still the assigned owner, and passes both to the writer.
 
 mod actor;
+mod archive;
+mod books;
 mod connections;
 mod cursors;
 mod dated_topics;

@@ -59,13 +59,21 @@ pub struct StreamSetup {
     pub options: StreamOptions,
     pub policy: RecordPolicy,
     pub feed_options: Arc<FeedOptions>,
+    /// Where its records are, if it has an archive.
+    pub location: Option<Arc<kafka::StreamLocation>>,
     /// The epoch in which the stream starts for the first time, if this node knows it.
     pub first_epoch: Option<Epoch>,
 }
 
 impl From<StreamOptions> for StreamSetup {
     fn from(options: StreamOptions) -> Self {
-        Self { options, policy: RecordPolicy::default(), feed_options: Arc::default(), first_epoch: None }
+        Self {
+            options,
+            policy: RecordPolicy::default(),
+            feed_options: Arc::default(),
+            location: None,
+            first_epoch: None,
+        }
     }
 }
 

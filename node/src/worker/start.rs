@@ -132,7 +132,9 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
     let stream = stream_id(state, connector);
     let policy = RecordPolicy::of(&connector.config);
     let feed_options = Arc::new(FeedOptions::of(&connector.config));
-    let conversion_config = conversion_config_of(&spec, policy);
+    let location = || Arc::new(kafka::StreamLocation::of(&spec, policy, stream.0, connector.created_at_ms));
+    let location = feed_options.archive.is_some().then(location);
+    let conversion_config = conversion_config_of(&spec, policy, &feed_options);
     let by_key = conversion_config.as_ref().is_some_and(|conversion_config| conversion_config.chain.makes_keys())
         || policy.other_partitions().is_some();
     let others = spec.records.other_topics.clone().into();
@@ -180,7 +182,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
         recipe: conversion_config,
         report: watch::Sender::new(Arc::new(report)),
     };
-    Ok(StreamSetup { options, policy, feed_options, first_epoch: None })
+    Ok(StreamSetup { options, policy, feed_options, location, first_epoch: None })
 }
 
 pub(super) fn stream_id(state: &State, connector: &Connector) -> StreamId {
@@ -236,12 +238,16 @@ fn check_relay(settings: &Settings, spec: &ConnectorSpec) -> Result<(), StartErr
     Err(StartError::TooLargeForRelay { feed_bytes_max: spec.feed.message_bytes_max, relay_bytes_max: bytes_max })
 }
 
-fn conversion_config_of(spec: &ConnectorSpec, policy: RecordPolicy) -> Option<Arc<kafka::ConversionConfig>> {
+fn conversion_config_of(
+    spec: &ConnectorSpec,
+    policy: RecordPolicy,
+    options: &FeedOptions,
+) -> Option<Arc<kafka::ConversionConfig>> {
     let records = &spec.records;
     // Unchanged messages need one too if they go to another partition, may become dead letters, or get headers.
     let is_placed = policy.other_partitions().is_some()
         || records.dead_letters.is_some()
-        || RecordMarks::of(&spec.feed.rules).is_some();
+        || RecordMarks::of(&spec.feed.rules, options).is_some();
     Some(Arc::new(kafka::ConversionConfig {
         chain: if is_placed { Chain::compile(&records.conversion).ok() } else { records.chain() }?,
         connector: spec.name.as_str().into(),

@@ -48,7 +48,7 @@ const fn cluster_change(path: &'static str, role: AccessRole) -> AdminMethod {
     AdminMethod { path, needs: RequiredPermission::RoleForAll(role), changes: true }
 }
 
-const METHODS: [AdminMethod; 42] = [
+const METHODS: [AdminMethod; 43] = [
     read_only("/twinfeed.admin.v1.ConnectorService/GetConnector"),
     read_only("/twinfeed.admin.v1.ConnectorService/ListConnectors"),
     read_only("/twinfeed.admin.v1.ConnectorService/CompareConnector"),
@@ -72,6 +72,7 @@ const METHODS: [AdminMethod; 42] = [
     connector_change("/twinfeed.admin.v1.ConnectorService/RestartConnector"),
     connector_change("/twinfeed.admin.v1.ConnectorService/FailoverConnector"),
     connector_change("/twinfeed.admin.v1.ConnectorService/AlterConnectorOffsets"),
+    connector_change("/twinfeed.admin.v1.CoverageService/BackfillConnector"),
     read_only("/twinfeed.admin.v1.ClusterService/GetStatus"),
     read_only("/twinfeed.admin.v1.ClusterService/ListMembers"),
     read_only("/twinfeed.admin.v1.ClusterService/StreamEvents"),

@@ -11,4 +11,4 @@ pub use gap_log::GapLog;
 pub(crate) use gap_log::{GAP_HEADER, GapEntry};
 pub use search::LOOK_BACK_MS;
 pub(crate) use search::{LedgerRecord, PartitionHistory, search};
-pub use timeline::{Period, PeriodState, timeline};
+pub use timeline::{Period, PeriodState, open_gaps, timeline};

@@ -55,17 +55,7 @@ impl Period {
 /// Returns the periods of `window`, ordered by their start. Gaps keep their full bounds, and those of different causes
 /// may overlap. `may_lack_records` says that compaction may have removed every record that reported a gap.
 pub fn timeline(partitions: &[PartitionHistory], window: Range<u64>, may_lack_records: bool) -> Vec<Period> {
-    let mut changes: Vec<(&PartitionHistory, &Change)> =
-        partitions.iter().flat_map(|history| history.changes.iter().map(move |change| (history, change))).collect();
-    changes.sort_by_key(|(_, change)| (change.record.epoch, change.record.gap_count, change.record.latest_ms()));
-    let mut reports = Reports::default();
-    for (history, change) in &changes {
-        reports.add_listed(history, change);
-    }
-    for (history, change) in &changes {
-        reports.add_remainder(history, change);
-    }
-
+    let reports = Reports::of(partitions);
     let mut known = ledger_period(partitions);
     known.start = known.start.max(reports.unknown_until_ms);
     let mut unknown = vec![0..known.start, known.end..u64::MAX];
@@ -83,6 +73,15 @@ pub fn timeline(partitions: &[PartitionHistory], window: Range<u64>, may_lack_re
     }
     periods.sort_by_key(|period| (period.from_ms, period.to_ms));
     periods
+}
+
+/// Returns the gaps that have not been withdrawn, with the bounds by which they can be. Adjacent ones are not merged.
+pub fn open_gaps(partitions: &[PartitionHistory]) -> Vec<ReportedGap> {
+    let open = |period: Period| match period.state {
+        PeriodState::Gap { cause, is_filled: false } => Some(ReportedGap::new(period.from_ms, period.to_ms, cause)),
+        _ => None,
+    };
+    Reports::of(partitions).into_gaps().into_iter().filter_map(open).collect()
 }
 
 /// One entry, with the records that report it.
@@ -103,6 +102,20 @@ struct Reports {
 }
 
 impl Reports {
+    fn of(partitions: &[PartitionHistory]) -> Self {
+        let mut changes: Vec<(&PartitionHistory, &Change)> =
+            partitions.iter().flat_map(|history| history.changes.iter().map(move |change| (history, change))).collect();
+        changes.sort_by_key(|(_, change)| (change.record.epoch, change.record.gap_count, change.record.latest_ms()));
+        let mut reports = Self::default();
+        for (history, change) in &changes {
+            reports.add_listed(history, change);
+        }
+        for (history, change) in &changes {
+            reports.add_remainder(history, change);
+        }
+        reports
+    }
+
     /// Adds the entries that the record lists exactly. The last one is the last that it counts.
     fn add_listed(&mut self, history: &PartitionHistory, change: &Change) {
         let record = &change.record;

@@ -41,6 +41,9 @@ pub use producer::{
 };
 pub use properties::check_property;
 pub use record::OutRecord;
-pub use tail::{HistoryScope, Tail, TailReader, TailRecord, TimedTail, read_history};
+pub use tail::{
+    HistoryScope, ScanRange, ScannedRecord, StreamLocation, Tail, TailReader, TailRecord, TimedTail, read_history,
+    scan_records,
+};
 pub use tokens::{OAuthToken, TokenSource};
 pub use topic::{TopicInfo, check_keyless, ensure_any_topics, ensure_topics, existing_topics};

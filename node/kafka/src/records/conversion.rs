@@ -229,9 +229,9 @@ impl Conversion {
                 }
                 Err(fault) => return Err(unconvertible(record, &config.describe(&fault)).into()),
             };
-            converted.headers.extend(
-                self.marks.iter().filter(|_| !record.is_notice).flat_map(|marks| marks.headers(&record.payload)),
-            );
+            converted
+                .headers
+                .extend(self.marks.iter().filter(|_| !record.is_notice).flat_map(|marks| marks.headers(record)));
             let partition = if *topic == *own.topic && converted.key.is_none() && choice.is_none() {
                 own.partition
             } else {

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use twinfeed_dedup::SubscriptionId;
+use twinfeed_writer::record::OutRecord;
 
 use crate::model::{
     message_match::MessageMatch,
-    spec::{CursorSpec, FeedRules},
+    spec::{BookSpec, CursorSpec, FeedOptions, FeedRules},
 };
 
 /// Persisted in records: never rename.
@@ -16,22 +18,38 @@ const SNAPSHOT_HEADER: &str = "tf.snapshot";
 #[derive(Debug)]
 pub struct RecordMarks {
     cursor: Option<(Arc<str>, CursorSpec)>,
-    snapshot: Option<(Arc<str>, MessageMatch)>,
+    snapshot: Option<(Arc<str>, Snapshots)>,
+}
+
+/// Where a feed's snapshots come from.
+#[derive(Debug)]
+enum Snapshots {
+    Feed(MessageMatch),
+    Http(Box<BookSpec>),
 }
 
 impl RecordMarks {
     /// Returns `None` if no record of the feed is marked.
-    pub fn of(rules: &FeedRules) -> Option<Self> {
-        let cursor = rules.cursor.clone().map(|spec| (CURSOR_HEADER.into(), spec));
-        let snapshot = rules.snapshot.as_ref().map(|spec| (SNAPSHOT_HEADER.into(), spec.is_snapshot.clone()));
+    pub fn of(rules: &FeedRules, options: &FeedOptions) -> Option<Self> {
+        let cursor = rules.cursor.as_ref().or(options.archive.as_ref().and_then(|archive| archive.cursor.as_ref()));
+        let cursor = cursor.map(|spec| (CURSOR_HEADER.into(), spec.clone()));
+        let of_feed = rules.snapshot.as_ref().map(|spec| Snapshots::Feed(spec.is_snapshot.clone()));
+        let snapshot = of_feed.or_else(|| Some(Snapshots::Http(Box::new(options.books.clone()?))));
+        let snapshot = snapshot.map(|snapshots| (SNAPSHOT_HEADER.into(), snapshots));
         (cursor.is_some() || snapshot.is_some()).then_some(Self { cursor, snapshot })
     }
 
-    pub(super) fn headers(&self, message: &[u8]) -> impl Iterator<Item = (Arc<str>, Option<Bytes>)> {
-        let cursor =
-            self.cursor.as_ref().and_then(|(key, spec)| Some((key, Bytes::from(spec.of(message)?.into_owned()))));
-        let snapshot =
-            self.snapshot.as_ref().filter(|(_, it)| it.is(message)).map(|(key, _)| (key, Bytes::from_static(b"true")));
+    pub(super) fn headers(&self, record: &OutRecord) -> impl Iterator<Item = (Arc<str>, Option<Bytes>)> {
+        let message = &record.payload;
+        let is_delivered = record.subscription != SubscriptionId::NONE.0;
+        // A backfilled message is out of order, so its cursor is no position to resume from.
+        let cursor = self.cursor.as_ref().filter(|_| is_delivered);
+        let cursor = cursor.and_then(|(key, spec)| Some((key, Bytes::from(spec.of(message)?.into_owned()))));
+        let snapshot = self.snapshot.as_ref().filter(|(_, snapshots)| match snapshots {
+            Snapshots::Feed(is_snapshot) => is_snapshot.is(message),
+            Snapshots::Http(books) => !is_delivered && books.number_of_book(message).is_some(),
+        });
+        let snapshot = snapshot.map(|(key, _)| (key, Bytes::from_static(b"true")));
         cursor.into_iter().chain(snapshot).map(|(key, value)| (Arc::clone(key), Some(value)))
     }
 }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use prost_types::Timestamp;
 use tonic::{Request, Response};
 use twinfeed_proto::admin::{
-    CoveragePeriod, GetCoverageRequest, GetCoverageResponse, RecordPosition, coverage_period::State,
-    coverage_service_server::CoverageService,
+    BackfillConnectorRequest, BackfillConnectorResponse, CoveragePeriod, GetCoverageRequest, GetCoverageResponse,
+    RecordPosition, coverage_period::State, coverage_service_server::CoverageService,
 };
 
 use super::{Answer, convert::timestamp, deadline::wait_until, split_request};
@@ -23,6 +24,23 @@ impl CoverageService for Admin {
         let periods = self.coverage(&caller, &name, last, deadline).await?;
         Ok(Response::new(GetCoverageResponse { periods: periods.into_iter().map(period).collect() }))
     }
+
+    async fn backfill_connector(
+        &self,
+        request: Request<BackfillConnectorRequest>,
+    ) -> Answer<BackfillConnectorResponse> {
+        let deadline = wait_until(request.metadata());
+        let (caller, BackfillConnectorRequest { name, start_time, end_time }) = split_request(request)?;
+        let period_ms = start_time.and_then(unix_ms).zip(end_time.and_then(unix_ms));
+        let counts = self.backfill(&caller, &name, period_ms, deadline).await?;
+        Ok(Response::new(BackfillConnectorResponse { fetched: counts.fetched, written: counts.written }))
+    }
+}
+
+/// Returns `None` for a time before 1970.
+fn unix_ms(time: Timestamp) -> Option<u64> {
+    let whole_ms = u64::try_from(time.seconds).ok()?.saturating_mul(1_000);
+    Some(whole_ms.saturating_add(u64::try_from(time.nanos).ok()? / 1_000_000))
 }
 
 fn period(period: Period) -> CoveragePeriod {

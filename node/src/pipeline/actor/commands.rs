@@ -12,7 +12,7 @@ use crate::{
 
 impl WriterActor {
     pub(super) fn handle_command(&mut self, command: WriterCommand) {
-        self.cancel_snapshot_fetch();
+        self.release_withheld();
         match command {
             WriterCommand::Assume(role) => {
                 self.stream_table.role = role;
@@ -69,6 +69,7 @@ impl WriterActor {
         let id = stream.settings.stream;
         let settings = stream.settings.clone();
         self.stream_table.joined(stream);
+        self.configure_books(id);
         self.connect(id, ConnectionSlot::Primary);
         self.step(Input::Join(Box::new(settings)));
         if let Some(found) = self.spills.joined(id) {
@@ -92,6 +93,7 @@ impl WriterActor {
             self.learn_added_names(id, &SubscriptionNames::of(&stream.feed.spec));
         }
         self.stream_table.joined(stream);
+        self.configure_books(id);
         self.connect(id, ConnectionSlot::Primary);
         self.step(Input::Configure(Box::new(settings)));
         self.stream_table.publish_one(id, &self.writer);
@@ -114,6 +116,7 @@ impl WriterActor {
         let revision = stream.settings.revision;
         let feeds = stream.settings.feeds;
         self.stream_table.joined(stream);
+        self.configure_books(id);
         self.step(Input::Feeds { stream: id, feeds });
         self.step(Input::Revise { stream: id, revision });
         self.stream_table.publish_one(id, &self.writer);

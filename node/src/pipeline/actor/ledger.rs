@@ -18,6 +18,7 @@ impl WriterActor {
         let mut ledgers = Ledgers::new();
         for record in batches.iter().filter_map(|batch| batch.records.first()) {
             let stream = StreamId(record.stream);
+            self.archive_notes_write(stream);
             let completeness = self.writer.batch_completeness(stream);
             let ledger =
                 self.stream_table.ledger(stream).and_then(|it| it.write(record.epoch, completeness, may_carry));

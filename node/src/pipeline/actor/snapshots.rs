@@ -7,6 +7,7 @@
 use std::{
     collections::BTreeMap,
     future::pending,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -15,10 +16,8 @@ use twinfeed_writer::{ConnectionSnapshot, Input};
 
 use super::WriterActor;
 use crate::{
-    clock::wall_ms,
     feed,
     model::{
-        event::Event,
         frame::{FeedEvent, Frame},
         ids::StreamId,
     },
@@ -180,8 +179,10 @@ impl WriterActor {
             now.duration_since(last.entry(*stream).or_insert((now, false)).0) >= *interval && is_leading()
         });
         let Some((stream, _, subscription)) = due else { return };
+        let options = self.stream_table.setup(stream).map(|setup| Arc::clone(&setup.feed_options)).unwrap_or_default();
         let (out, events) = feed::inbox(&subscription.spec);
         let (session, handle) = feed::Session::new(subscription.clone(), out);
+        let session = session.with_context(feed::StreamContext { options, ..feed::StreamContext::default() });
         let session = session.run().then(|()| pending()).boxed();
         let (further, own, others) = Default::default();
         let fetch = Fetch {
@@ -237,20 +238,7 @@ impl WriterActor {
         let had_failed =
             self.snapshots.last.insert(stream, (Instant::now(), failure.is_some())).is_some_and(|last| last.1);
         if let Some(why) = failure.filter(|_| !had_failed) {
-            self.report_snapshot_failure(stream, &why);
+            self.emit(stream, "snapshot.failed", format!("a fresh snapshot was not written: {why}"), &[]);
         }
-    }
-
-    fn report_snapshot_failure(&self, stream: StreamId, why: &str) {
-        let Some((setup, report)) = self.stream_table.setup(stream).zip(self.writer.report(stream)) else { return };
-        (self.options.emit)(Event {
-            at_ms: wall_ms(),
-            kind: "snapshot.failed".to_owned(),
-            node: setup.settings.node.clone(),
-            connector: setup.settings.connector.clone(),
-            epoch: report.epoch.0,
-            message: format!("a fresh snapshot was not written: {why}"),
-            attributes: BTreeMap::new(),
-        });
     }
 }

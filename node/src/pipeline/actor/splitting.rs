@@ -30,6 +30,8 @@ impl WriterActor {
         new.connections = self.connections.split_off(stream);
         new.spills = self.spills.split_off(stream);
         new.backfilling.extend(self.backfilling.remove(&stream).map(|request| (stream, request)));
+        new.books.streams.extend(self.books.streams.remove_entry(&stream));
+        self.archives.remove(&stream);
         self.update_warm_targets();
     }
 }

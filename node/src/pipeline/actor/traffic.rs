@@ -42,7 +42,7 @@ impl WriterActor {
         if self.options.taps.is_any_open() {
             self.copy_to_taps(&traffic);
         }
-        if let Some(traffic) = self.withhold(traffic) {
+        if let Some(traffic) = self.withhold(traffic).and_then(|traffic| self.sort_by_book(traffic)) {
             self.deliver(traffic);
         }
     }

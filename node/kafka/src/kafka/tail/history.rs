@@ -3,7 +3,7 @@
 
 use std::{
     collections::BTreeMap,
-    ops::Range,
+    ops::{ControlFlow, Range},
     time::{Duration, Instant},
 };
 
@@ -15,6 +15,7 @@ use rdkafka::{
 };
 use tokio_util::sync::CancellationToken;
 
+use super::location::HistoryScope;
 use crate::{
     coverage::{GAP_HEADER, LedgerRecord, PartitionHistory, search},
     kafka::{
@@ -25,7 +26,6 @@ use crate::{
         partition::{KafkaPartition, partitions_of},
         record::{HEADER_KEY, LedgerFields, Stamp, cluster_tag},
     },
-    records::Target,
 };
 
 const LOG_TARGET: &str = "twinfeed_node::kafka::tail::history";
@@ -36,6 +36,8 @@ const POLL_SLICE: Duration = Duration::from_millis(100);
 /// Timeout for finding an offset by time. Without it, a search only takes longer.
 const TIME_LOOKUP_MAX: Duration = Duration::from_secs(5);
 
+type Visit<'a> = dyn FnMut(&BorrowedMessage<'_>) -> ControlFlow<()> + 'a;
+
 /// What a stream's topics say about its completeness.
 #[non_exhaustive]
 pub struct StreamHistory {
@@ -44,65 +46,79 @@ pub struct StreamHistory {
     pub is_compacted: bool,
 }
 
-/// Where to search for a stream's records.
-pub struct HistoryScope<'a> {
-    /// The stream and its topics.
-    pub target: Target,
-    /// Takes a topic, a partition and the topic's partition count, and returns whether the stream writes there.
-    pub is_written: &'a dyn Fn(&str, i32, i32) -> bool,
-    /// The start of the period in question, in Unix milliseconds.
-    pub since_ms: u64,
-    /// Records with an earlier timestamp need not be searched. In a shared topic, they would all have to be read.
-    pub timestamp_ms_min: Option<u64>,
-}
-
 /// Searches the partitions of a stream. It fails unless all are searched before the deadline.
 pub fn read_history(
     options: &Options,
-    scope: &HistoryScope<'_>,
+    scope: &HistoryScope,
     deadline: Instant,
     cancel: &CancellationToken,
 ) -> Result<StreamHistory, Error> {
-    let target = &scope.target;
-    let client = MetadataClient::create(options.connection(), options.for_reader())?;
-    let lookup_deadline = deadline.min(Instant::now() + Duration::from_millis(options.read_ms_max));
-    let mut targets = options.lookup()?.stream_partitions(std::slice::from_ref(target), lookup_deadline);
-    let mut partitions = partitions_of(&targets.pop().ok_or(Error::Closed)??);
-    // They are sorted, so each topic's last partition gives its count.
-    let counts: BTreeMap<String, i32> = partitions.iter().map(|it| (it.topic.clone(), it.number + 1)).collect();
-    partitions.retain(|it| (scope.is_written)(&it.topic, it.number, counts[&it.topic]));
-    let starts = client.offsets(&partitions, Offset::Beginning, lookup_deadline);
-    let ends = client.offsets(&partitions, Offset::End, lookup_deadline);
-    let reader =
-        HistoryReader { client, cluster: cluster_tag(&options.cluster), stream: target.stream, deadline, cancel };
+    let reader = HistoryReader::connect(options, scope, deadline, cancel)?;
+    let partitions = reader.partitions(options, scope)?;
     let mut histories = Vec::new();
-    for (partition, (start, end)) in partitions.iter().zip(starts.into_iter().zip(ends)) {
-        let mut offsets = match start.and_then(|start| Ok(start..end?)) {
-            Err(Error::TopicMissing { .. }) => continue,
-            offsets => offsets?,
-        };
-        if let Some(first) = scope.timestamp_ms_min.and_then(|at_ms| reader.first_offset_at(partition, at_ms)) {
-            offsets.start = first.clamp(offsets.start, offsets.end.max(offsets.start));
-        }
+    for (partition, offsets) in &partitions {
         let mut read = |range, records_max| reader.read(partition, range, records_max);
-        histories.push(search(&partition.topic, partition.number, offsets, scope.since_ms, &mut read)?);
+        histories.push(search(&partition.topic, partition.number, offsets.clone(), scope.since_ms, &mut read)?);
     }
-    let mut topics: Vec<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+    let mut topics: Vec<&str> = partitions.iter().map(|(partition, _)| partition.topic.as_str()).collect();
     topics.dedup();
     options.describe(&topics);
     let is_compacted = topics.iter().any(|topic| options.topics.limits(topic).is_compacted());
     Ok(StreamHistory { partitions: histories, is_compacted })
 }
 
-struct HistoryReader<'a> {
-    client: MetadataClient,
+pub(super) struct HistoryReader<'a> {
+    pub(super) client: MetadataClient,
     cluster: u32,
     stream: u64,
-    deadline: Instant,
-    cancel: &'a CancellationToken,
+    pub(super) deadline: Instant,
+    pub(super) cancel: &'a CancellationToken,
 }
 
-impl HistoryReader<'_> {
+impl<'a> HistoryReader<'a> {
+    pub(super) fn connect(
+        options: &Options,
+        scope: &HistoryScope,
+        deadline: Instant,
+        cancel: &'a CancellationToken,
+    ) -> Result<Self, Error> {
+        let client = MetadataClient::create(options.connection(), options.for_reader())?;
+        Ok(Self { client, cluster: cluster_tag(&options.cluster), stream: scope.target.stream, deadline, cancel })
+    }
+
+    /// Returns the deadline of a request for metadata that begins now.
+    pub(super) fn lookup_deadline(&self, options: &Options) -> Instant {
+        self.deadline.min(Instant::now() + Duration::from_millis(options.read_ms_max))
+    }
+
+    /// Returns the existing partitions that the stream writes to, each with the offsets to search.
+    pub(super) fn partitions(
+        &self,
+        options: &Options,
+        scope: &HistoryScope,
+    ) -> Result<Vec<(KafkaPartition, Range<i64>)>, Error> {
+        let lookup_deadline = self.lookup_deadline(options);
+        let mut targets = options.lookup()?.stream_partitions(std::slice::from_ref(&scope.target), lookup_deadline);
+        let mut partitions = partitions_of(&targets.pop().ok_or(Error::Closed)??);
+        // They are sorted, so each topic's last partition gives its count.
+        let counts: BTreeMap<String, i32> = partitions.iter().map(|it| (it.topic.clone(), it.number + 1)).collect();
+        partitions.retain(|it| scope.is_written(&it.topic, it.number, counts[&it.topic]));
+        let starts = self.client.offsets(&partitions, Offset::Beginning, lookup_deadline);
+        let ends = self.client.offsets(&partitions, Offset::End, lookup_deadline);
+        let mut found = Vec::new();
+        for (partition, (start, end)) in partitions.into_iter().zip(starts.into_iter().zip(ends)) {
+            let mut offsets = match start.and_then(|start| Ok(start..end?)) {
+                Err(Error::TopicMissing { .. }) => continue,
+                offsets => offsets?,
+            };
+            if let Some(first) = scope.timestamp_ms_min.and_then(|at_ms| self.first_offset_at(&partition, at_ms)) {
+                offsets.start = first.clamp(offsets.start, offsets.end.max(offsets.start));
+            }
+            found.push((partition, offsets));
+        }
+        Ok(found)
+    }
+
     /// Returns an offset before which all timestamps are earlier than `at_ms`, or `None` if Kafka does not say.
     fn first_offset_at(&self, partition: &KafkaPartition, at_ms: u64) -> Option<i64> {
         let mut asked = TopicPartitionList::new();
@@ -120,14 +136,29 @@ impl HistoryReader<'_> {
     }
 
     /// Returns the stream's first committed records in a range of offsets, at most `records_max`.
-    fn read(
+    pub(super) fn read(
         &self,
         partition: &KafkaPartition,
         range: Range<i64>,
         records_max: usize,
     ) -> Result<Vec<LedgerRecord>, Error> {
+        let mut records = Vec::new();
+        self.each(partition, range, &mut |message| {
+            records.extend(self.decode(message));
+            if records.len() >= records_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        Ok(records)
+    }
+
+    /// Passes the committed records in a range of offsets to `visit`, including those of other streams.
+    pub(super) fn each(
+        &self,
+        partition: &KafkaPartition,
+        range: Range<i64>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), Error> {
         if range.is_empty() {
-            return Ok(Vec::new());
+            return Ok(());
         }
         let refused = |error: KafkaError| rejected(format!("to read {partition}"), reason(&error));
         let consumer = self.client.consumer();
@@ -135,33 +166,25 @@ impl HistoryReader<'_> {
         let start = Offset::Offset(range.start);
         assignment.add_partition_offset(&partition.topic, partition.number, start).map_err(refused)?;
         consumer.assign(&assignment).map_err(refused)?;
-        let records = self.collect(partition, range, records_max);
+        let visited = self.poll(partition, range, visit);
         // This discards what has been fetched beyond the range.
         consumer.unassign().map_err(refused)?;
-        records
+        visited
     }
 
-    fn collect(
-        &self,
-        partition: &KafkaPartition,
-        range: Range<i64>,
-        records_max: usize,
-    ) -> Result<Vec<LedgerRecord>, Error> {
+    fn poll(&self, partition: &KafkaPartition, range: Range<i64>, visit: &mut Visit<'_>) -> Result<(), Error> {
         let waited = RequestTimer::now(&self.client.bootstrap);
         let consumer = self.client.consumer();
-        let mut records = Vec::new();
         while !time_left(self.deadline).is_zero() && !self.cancel.is_cancelled() {
             match consumer.poll(time_left(self.deadline).min(POLL_SLICE)) {
                 None => {}
                 Some(Ok(message)) => {
-                    if range.contains(&message.offset()) {
-                        records.extend(self.decode(&message));
-                    }
-                    if message.offset() + 1 >= range.end || records.len() >= records_max {
-                        return Ok(records);
+                    let is_done = range.contains(&message.offset()) && visit(&message).is_break();
+                    if is_done || message.offset() + 1 >= range.end {
+                        return Ok(());
                     }
                 }
-                Some(Err(KafkaError::PartitionEOF(_))) => return Ok(records),
+                Some(Err(KafkaError::PartitionEOF(_))) => return Ok(()),
                 Some(Err(error)) => match error.rdkafka_error_code().map(|code| (code, class(code))) {
                     Some((_, ErrorClass::TopicMissing)) => return Err(unknown_partition(&partition.topic)),
                     Some((code, ErrorClass::Rejected)) => {
@@ -182,15 +205,15 @@ impl HistoryReader<'_> {
     }
 
     /// Returns `None` for a record of another stream or producer.
+    pub(super) fn stamp(&self, message: &BorrowedMessage<'_>) -> Option<Stamp> {
+        let stamp = Stamp::decode(last_header(message, HEADER_KEY)?)?;
+        (stamp.cluster == self.cluster && stamp.stream == self.stream).then_some(stamp)
+    }
+
     fn decode(&self, message: &BorrowedMessage<'_>) -> Option<LedgerRecord> {
-        let headers = message.headers()?;
-        // Twinfeed's headers follow those that transforms add.
-        let value = |key: &str| headers.iter().filter(|header| header.key == key).last()?.value;
-        let header = value(HEADER_KEY)?;
-        let stamp =
-            Stamp::decode(header).filter(|stamp| stamp.cluster == self.cluster && stamp.stream == self.stream)?;
-        let fields = LedgerFields::decode(header);
-        let list = fields.filter(|fields| fields.is_after_gap).and_then(|_| value(GAP_HEADER));
+        let stamp = self.stamp(message)?;
+        let fields = LedgerFields::decode(last_header(message, HEADER_KEY)?);
+        let list = fields.filter(|fields| fields.is_after_gap).and_then(|_| last_header(message, GAP_HEADER));
         Some(LedgerRecord {
             offset: message.offset(),
             epoch: stamp.epoch,
@@ -201,4 +224,9 @@ impl HistoryReader<'_> {
             gaps: list.and_then(|list| serde_json::from_slice(list).ok()).unwrap_or_default(),
         })
     }
+}
+
+/// Returns the value of one of Twinfeed's headers, which follow those that transforms add.
+pub(super) fn last_header<'a>(message: &'a BorrowedMessage<'_>, key: &str) -> Option<&'a [u8]> {
+    message.headers()?.iter().filter(|header| header.key == key).last()?.value
 }

@@ -5,9 +5,13 @@
 
 mod found;
 mod history;
+mod location;
 mod reader;
 mod reading;
+mod scan;
 
 pub use found::{Tail, TailRecord, TimedTail};
-pub use history::{HistoryScope, read_history};
+pub use history::read_history;
+pub use location::{HistoryScope, StreamLocation};
 pub use reader::TailReader;
+pub use scan::{ScanRange, ScannedRecord, scan_records};
