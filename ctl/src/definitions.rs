@@ -39,6 +39,8 @@ pub(crate) struct Definition {
     pub(crate) initial_state: Option<TargetState>,
     /// It has run on a Kafka Connect worker, whose defaults it may rely on.
     pub(crate) is_from_connect: bool,
+    /// The directory of its file, against which relative paths are resolved. Only [`read_all`] sets it.
+    pub(crate) directory: PathBuf,
 }
 
 impl Definition {
@@ -89,6 +91,7 @@ pub(crate) fn read_all(paths: &[PathBuf], output: Output) -> Result<Vec<(String,
                 let what = format!("connector {name:?} is defined twice: in {other} and in {place}");
                 return Err(Error::usage(what, "remove or rename one of them"));
             }
+            definition.directory = path.parent().map(Path::to_owned).unwrap_or_default();
             all.insert(name, (place, definition));
         }
     }

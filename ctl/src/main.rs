@@ -11,6 +11,7 @@ mod definitions;
 mod error;
 mod invocation;
 mod json;
+mod market;
 mod nodes;
 mod output;
 mod text;

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use twinfeed_proto::admin::{
-    CreateConnectorRequest, Effect, TargetState, UpdateConnectorRequest,
+    CreateConnectorRequest, DeleteConnectorRequest, Effect, TargetState, UpdateConnectorRequest,
     connector_service_client::ConnectorServiceClient,
 };
 
 use super::{
-    plan::{Plan, plans},
+    plan::{Plan, Plans, plans},
     wait::{Condition, until},
 };
 use crate::{
@@ -32,7 +32,8 @@ pub(crate) const VALIDATE_EXAMPLES: &str = "Examples:\n  wsctl validate -f conne
 #[derive(Debug, Args)]
 pub(crate) struct Files {
     /// Files or directories of connector definitions (Kafka Connect JSON, YAML, .properties, or Strimzi or
-    /// Confluent resources); - for stdin. A state in a file applies only to a new connector
+    /// Confluent resources); - for stdin. A state in a file applies only to a new connector. A definition with
+    /// twinfeed.market.symbols.per.connection stands for the connectors NAME-1, NAME-2 and so on
     #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "FILE|DIR")]
     files: Vec<PathBuf>,
 }
@@ -51,9 +52,18 @@ pub(crate) struct Apply {
 }
 
 pub(crate) async fn apply(invocation: &mut Invocation, arguments: &Apply) -> Result<(), Error> {
-    let plans = plans(invocation, &arguments.files.files).await?;
+    let Plans { defined: plans, deletions, doubts } = plans(invocation, &arguments.files.files).await?;
+    if arguments.dry_run {
+        warn(invocation.output, &doubts);
+    } else if !doubts.is_empty() {
+        let what = format!("{}; applying this", doubts.join("; "));
+        invocation.confirm(&what, "yes", "yes").map_err(|error| error.hint("nothing was changed"))?;
+    }
     let mut done = Series::new(invocation.output);
-    let ended = apply_all(invocation, &plans, arguments.dry_run, &mut done).await;
+    let mut ended = apply_all(invocation, &plans, arguments.dry_run, &mut done).await;
+    if ended.is_ok() {
+        ended = delete_all(invocation, &deletions, arguments.dry_run, &mut done).await;
+    }
     done.end()?;
     ended?;
     if arguments.wait {
@@ -97,6 +107,34 @@ async fn apply_all(
     Ok(())
 }
 
+/// Deletes the connectors of markets that have no symbol left, and lists them in `done`.
+async fn delete_all(
+    invocation: &mut Invocation,
+    deletions: &[Plan],
+    is_dry_run: bool,
+    done: &mut Series,
+) -> Result<(), Error> {
+    for plan in deletions {
+        let request = DeleteConnectorRequest {
+            name: plan.name.clone(),
+            etag: plan.etag.clone(),
+            request_id: uuid::Uuid::new_v4().to_string(),
+            validate_only: is_dry_run,
+        };
+        let send = async |channel, request| ConnectorServiceClient::new(channel).delete_connector(request).await;
+        let call = invocation.once();
+        invocation.connection.call(call, request, send).await.map_err(|error| failed_at(plan, error))?;
+        let words = if is_dry_run { "would be deleted (dry run)" } else { "deleted" };
+        let details = if is_dry_run { plan.details() } else { String::new() };
+        done.push(plan.item(words), &format!("{}{details}", plan.line(words)))?;
+    }
+    Ok(())
+}
+
+fn warn(output: Output, doubts: &[String]) {
+    doubts.iter().for_each(|doubt| output.progress(&format!("warning: {doubt}")));
+}
+
 fn list(plan: &Plan, is_dry_run: bool, output: Output, done: &mut Series) -> Result<(), Error> {
     let words = match (plan.effect, is_dry_run) {
         (Effect::None, _) => "unchanged",
@@ -124,18 +162,22 @@ async fn apply_plan(connection: &mut Connection, call: Call, plan: &Plan) -> Res
         let send = async |channel, request| ConnectorServiceClient::new(channel).create_connector(request).await;
         connection.call(call, request, send).await.map(drop)
     } else {
-        let request = UpdateConnectorRequest { name, config, request_id, ..UpdateConnectorRequest::default() };
+        let etag = plan.etag.clone();
+        let request = UpdateConnectorRequest { name, config, etag, request_id, ..UpdateConnectorRequest::default() };
         let send = async |channel, request| ConnectorServiceClient::new(channel).update_connector(request).await;
         connection.call(call, request, send).await.map(drop)
     };
-    ended.map_err(|error| {
-        error.hint(format!("failed at connector/{}; run the same apply again to make the remaining changes", plan.name))
-    })
+    ended.map_err(|error| failed_at(plan, error))
+}
+
+fn failed_at(plan: &Plan, error: Error) -> Error {
+    error.hint(format!("failed at connector/{}; run the same apply again to make the remaining changes", plan.name))
 }
 
 /// Prints the differences. Returns 0 if there are none, otherwise 1.
 pub(crate) async fn diff(invocation: &mut Invocation, files: &Files) -> Result<u8, Error> {
-    let plans = plans(invocation, &files.files).await?;
+    let Plans { defined: plans, deletions, doubts } = plans(invocation, &files.files).await?;
+    warn(invocation.output, &doubts);
     let mut differing = Series::new(invocation.output);
     for plan in plans.iter().filter(|plan| !plan.is_done()) {
         let words = if plan.effect == Effect::Created { "is not there" } else { "differs" };
@@ -143,12 +185,17 @@ pub(crate) async fn diff(invocation: &mut Invocation, files: &Files) -> Result<u
         let line = plan.line(if plan.effect == Effect::Created { "does not exist in the cluster yet" } else { words });
         differing.push(plan.item(words), &format!("{line}{}", plan.details()))?;
     }
+    for plan in &deletions {
+        let words = "has no symbol left";
+        differing.push(plan.item(words), &format!("{}{}", plan.line(words), plan.details()))?;
+    }
     differing.end()?;
-    Ok(if plans.iter().all(Plan::is_done) { EXIT_OK } else { EXIT_FAILURE })
+    Ok(if deletions.is_empty() && plans.iter().all(Plan::is_done) { EXIT_OK } else { EXIT_FAILURE })
 }
 
 pub(crate) async fn validate(invocation: &mut Invocation, files: &Files) -> Result<(), Error> {
-    let plans = plans(invocation, &files.files).await?;
+    let Plans { defined: plans, doubts, .. } = plans(invocation, &files.files).await?;
+    warn(invocation.output, &doubts);
     let mut valid = Series::new(invocation.output);
     for plan in &plans {
         valid.push(plan.item("valid"), &format!("connector/{} valid\n{}", plan.name, plan.warnings()))?;

@@ -13,6 +13,7 @@ mod plan;
 pub(crate) mod plugin;
 pub(crate) mod shell;
 mod status;
+mod targets;
 pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod version;

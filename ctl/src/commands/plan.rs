@@ -1,55 +1,72 @@
 //! The changes that connector files would cause, computed by the cluster with validate-only requests. The first step of
 //! `apply`, `diff` and `validate`.
 
-use std::{fmt::Write as _, path::PathBuf};
+use std::{collections::BTreeSet, fmt::Write as _, path::PathBuf};
 
 use serde_json::{Value, json};
-use tonic::Code;
+use tonic::{Code, Status};
 use twinfeed_proto::admin::{
-    Effect, KeyChange, TargetState, UpdateConnectorRequest, UpdateConnectorResponse,
+    Connector, Effect, KeyChange, TargetState, UpdateConnectorRequest, UpdateConnectorResponse,
     connector_service_client::ConnectorServiceClient,
 };
 
+use super::targets::{self, Target, Targets};
 use crate::{
     bulk,
     connection::{Call, Connection},
-    definitions::{self, Config, Definition},
+    definitions::Config,
     error::Error,
     invocation::Invocation,
+    market::{self, SYMBOLS},
     output::Item,
     text::printable,
 };
 
 /// The desired state of one connector, and the changes needed to reach it.
+#[derive(Default)]
 pub(super) struct Plan {
     pub(super) name: String,
     pub(super) config: Config,
+    /// The version that the connector must still have; empty for any.
+    pub(super) etag: String,
     pub(super) initial_state: TargetState,
     pub(super) effect: Effect,
     changes: Vec<KeyChange>,
     pub(super) warnings: Vec<String>,
 }
 
+/// Everything that the files would change.
+pub(super) struct Plans {
+    /// The connectors that the files define.
+    pub(super) defined: Vec<Plan>,
+    /// The connectors of markets that have no symbol left.
+    pub(super) deletions: Vec<Plan>,
+    /// The reasons for which the user must confirm the changes.
+    pub(super) doubts: Vec<String>,
+}
+
 /// Plans all connectors defined in `files`.
 ///
 /// # Errors
 /// The error of the last invalid configuration. Earlier ones have already been printed to stderr.
-pub(super) async fn plans(invocation: &mut Invocation, files: &[PathBuf]) -> Result<Vec<Plan>, Error> {
+pub(super) async fn plans(invocation: &mut Invocation, files: &[PathBuf]) -> Result<Plans, Error> {
     let mut plans: Vec<Plan> = Vec::new();
     let mut wrong: Option<Error> = None;
-    let definitions = definitions::read_all(files, invocation.output)?;
-    let bar = bulk::progress_bar(invocation.output, "Validating", definitions.len());
+    let mut wrong_markets = BTreeSet::new();
+    let Targets { wanted, emptied, doubts } = targets::read(invocation, files).await?;
+    let bar = bulk::progress_bar(invocation.output, "Validating", wanted.len());
     let call = invocation.read();
-    let request = async |connection: &mut Connection, (name, definition): &(String, Definition)| {
-        request_plan(connection, call.clone(), name, &definition.config).await
-    };
+    let request =
+        async |connection: &mut Connection, target: &Target| request_plan(connection, call.clone(), target).await;
     let report = |earlier: &Error| bar.suspend(|| eprint!("{}", earlier.report()));
-    for group in bulk::groups(&definitions) {
-        for ((name, definition), answer) in bulk::call_all(&mut invocation.connection, group, &request).await {
+    for group in bulk::groups(&wanted) {
+        for (target, answer) in bulk::call_all(&mut invocation.connection, group, &request).await {
             match answer {
-                Ok(answer) => plans.push(Plan::of(name, definition, answer)),
+                Ok(answer) => plans.push(Plan::of(target, answer)),
                 Err(error) if error.code() == Some(Code::InvalidArgument) => {
-                    if let Some(earlier) = wrong.replace(error) {
+                    // The connectors of a market share their mistakes.
+                    let is_repeated = target.market.as_ref().is_some_and(|market| !wrong_markets.insert(market));
+                    if !is_repeated && let Some(earlier) = wrong.replace(error) {
                         report(&earlier);
                     }
                 }
@@ -63,6 +80,7 @@ pub(super) async fn plans(invocation: &mut Invocation, files: &[PathBuf]) -> Res
             bar.inc(1);
         }
     }
+    let plans = Plans { defined: plans, deletions: emptied.into_iter().map(Plan::deletion).collect(), doubts };
     wrong.map_or(Ok(plans), |last| Err(last.hint("nothing was changed")))
 }
 
@@ -81,22 +99,38 @@ fn state_warning(wanted: TargetState, present: TargetState) -> Option<String> {
 async fn request_plan(
     connection: &mut Connection,
     call: Call,
-    name: &str,
-    config: &Config,
+    target: &Target,
 ) -> Result<UpdateConnectorResponse, Error> {
     let request = UpdateConnectorRequest {
-        name: name.to_owned(),
-        config: config.clone().into_iter().collect(),
+        name: target.name.clone(),
+        config: target.definition.config.clone().into_iter().collect(),
+        etag: target.etag.clone().unwrap_or_default(),
         validate_only: true,
         allow_missing: true,
         ..UpdateConnectorRequest::default()
     };
     let send = async |channel, request| ConnectorServiceClient::new(channel).update_connector(request).await;
-    connection.call(call, request, send).await
+    let answer: UpdateConnectorResponse = connection.call(call, request, send).await?;
+    if target.market.is_some() && target.etag.is_none() && answer.effect() != Effect::Created {
+        let what = format!("connector {:?} was created by another client meanwhile", target.name);
+        return Err(Error::from(Status::aborted(what)).hint("nothing was changed; run the command again"));
+    }
+    Ok(answer)
+}
+
+/// Describes a change of a connector's symbols by the difference, because the lists are long. None if there is none.
+fn symbols_change(before: &str, after: &str) -> Option<String> {
+    let only_in = |list: &str, other: &str| {
+        let other: BTreeSet<&str> = market::split(other).collect();
+        market::split(list).filter(|symbol| !other.contains(symbol)).collect::<Vec<_>>().join(",")
+    };
+    let parts = [("adds", only_in(after, before)), ("removes", only_in(before, after))];
+    let parts = parts.into_iter().filter(|(_, list)| !list.is_empty()).map(|(verb, list)| format!("{verb} {list}"));
+    parts.reduce(|added, removed| format!("{added} and {removed}"))
 }
 
 impl Plan {
-    fn of(name: &str, definition: &Definition, answer: UpdateConnectorResponse) -> Self {
+    fn of(Target { name, definition, etag, .. }: &Target, answer: UpdateConnectorResponse) -> Self {
         let initial_state = definition.initial_state.unwrap_or(TargetState::Running);
         let effect = answer.effect();
         let UpdateConnectorResponse { mut warnings, changes, connector, .. } = answer;
@@ -107,7 +141,13 @@ impl Plan {
         if effect == Effect::Created {
             warnings.extend(definition.converter_warning(|key| changes.iter().any(|change| change.key == key)));
         }
-        Self { name: name.to_owned(), config: definition.config.clone(), initial_state, effect, changes, warnings }
+        let etag = etag.clone().unwrap_or_default();
+        Self { name: name.clone(), config: definition.config.clone(), etag, initial_state, effect, changes, warnings }
+    }
+
+    fn deletion(Connector { name, etag, mut config, .. }: Connector) -> Self {
+        let symbols = KeyChange { key: SYMBOLS.to_owned(), before: config.remove(SYMBOLS), after: None };
+        Self { name, etag, changes: vec![symbols], ..Self::default() }
     }
 
     /// Returns true if the connector already has the desired configuration.
@@ -149,6 +189,10 @@ impl Plan {
                 (None, Some(after)) => format!("  + {key} = {after}"),
                 (Some(before), None) => format!("  - {key} = {before}"),
                 (Some(before), Some(after)) if before == after => format!("  ~ {key} = {after} (secret changed)"),
+                (Some(before), Some(after)) if key == SYMBOLS => match symbols_change(before, after) {
+                    Some(change) => format!("  ~ {key} {change}"),
+                    None => format!("  ~ {key} = {before} -> {after}"),
+                },
                 (before, after) => {
                     let value = |value: &Option<String>| value.clone().unwrap_or_default();
                     format!("  ~ {key} = {} -> {}", value(before), value(after))
@@ -178,6 +222,7 @@ mod tests {
         let plan = Plan {
             name: "btc".into(),
             config: Config::new(),
+            etag: String::new(),
             initial_state: TargetState::Running,
             effect: Effect::InTurn,
             changes: vec![

@@ -82,6 +82,7 @@ fn connector(mut map: Map, line: usize) -> Result<Definition, Problem> {
         config,
         initial_state: state.map(|word| parse_state(&word, line)).transpose()?,
         is_from_connect,
+        ..Definition::default()
     })
 }
 

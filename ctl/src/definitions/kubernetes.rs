@@ -79,7 +79,9 @@ pub(super) fn collect(mut resource: Map, line: usize, found: &mut Found) -> Resu
             "it is for the Kubernetes operator",
         ));
     }
-    found.definitions.push((line, Definition { name, config, initial_state, is_from_connect: true }));
+    found
+        .definitions
+        .push((line, Definition { name, config, initial_state, is_from_connect: true, ..Definition::default() }));
     Ok(())
 }
 

@@ -7,5 +7,6 @@ mod escaping;
 mod failures;
 mod files;
 mod inspection;
+mod markets;
 mod saved_files;
 mod verbs;

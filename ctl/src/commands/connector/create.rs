@@ -19,6 +19,7 @@ use crate::{
     definitions::{Config, Definition, contents, read_one},
     error::Error,
     invocation::Invocation,
+    market::is_market,
     output::Output,
 };
 
@@ -87,6 +88,10 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Re
     let stopped = arguments.stopped.then_some(TargetState::Stopped);
     let has_file = arguments.from_file.is_some();
     let (name, definition) = read(arguments, invocation.output)?;
+    if is_market(&definition.config) {
+        let what = format!("{name:?} is a market, which has several connectors");
+        return Err(Error::usage(what, "create them from a file with: wsctl apply -f FILE"));
+    }
     if !has_file {
         check_feed_flags(&definition.config)?;
     }
@@ -156,13 +161,14 @@ async fn warn_if_unreachable(invocation: &mut Invocation, name: &str) {
 
 /// Merges the file and the flags. Flags take precedence.
 pub(super) fn read(arguments: Arguments, output: Output) -> Result<(String, Definition), Error> {
-    let Definition { name: file_name, mut config, initial_state, is_from_connect } = match &arguments.from_file {
-        Some(path) => read_one(path, output)?,
-        None => {
-            let config = Config::from([("connector.class".to_owned(), CONNECTOR_CLASS.to_owned())]);
-            Definition { config, ..Definition::default() }
-        }
-    };
+    let Definition { name: file_name, mut config, initial_state, is_from_connect, directory } =
+        match &arguments.from_file {
+            Some(path) => read_one(path, output)?,
+            None => {
+                let config = Config::from([("connector.class".to_owned(), CONNECTOR_CLASS.to_owned())]);
+                Definition { config, ..Definition::default() }
+            }
+        };
     let name = arguments.name.clone().or(file_name).ok_or_else(|| {
         Error::usage(
             "the file has no connector name",
@@ -188,7 +194,7 @@ pub(super) fn read(arguments: Arguments, output: Output) -> Result<(String, Defi
         config.insert(key.to_owned(), value);
     }
     config.extend(arguments.config);
-    Ok((name, Definition { name: None, config, initial_state, is_from_connect }))
+    Ok((name, Definition { name: None, config, initial_state, is_from_connect, directory }))
 }
 
 /// Checks that a WebSocket connector has its URL and topic. The flags are optional for other classes.

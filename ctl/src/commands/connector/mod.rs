@@ -289,7 +289,7 @@ pub(crate) async fn fetch(invocation: &mut Invocation, call: Call, name: &str) -
 }
 
 /// Fetches all connectors, sorted by name.
-async fn all(invocation: &mut Invocation) -> Result<Vec<Connector>, Error> {
+pub(crate) async fn all(invocation: &mut Invocation) -> Result<Vec<Connector>, Error> {
     let mut connectors = Vec::new();
     let mut request = ListConnectorsRequest { page_size: PAGE_SIZE, page_token: String::new() };
     loop {

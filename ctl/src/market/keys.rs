@@ -1,0 +1,90 @@
+//! The keys of a market's definition. Those that begin with `twinfeed.market.` are for `wsctl` alone and reach no node.
+
+use std::path::PathBuf;
+
+use http::Uri;
+
+use super::{filter::Filter, list::Selection};
+use crate::definitions::Config;
+
+/// The symbols of a connector, and one of the ways to list those of a market.
+pub(crate) const SYMBOLS: &str = "twinfeed.symbols";
+/// The key in which a connector names its market.
+pub(super) const MARKET: &str = "twinfeed.symbols.market";
+
+const PREFIX: &str = "twinfeed.market.";
+pub(super) const PER_CONNECTION: &str = "twinfeed.market.symbols.per.connection";
+const FILE: &str = "twinfeed.market.symbols.file";
+const URL: &str = "twinfeed.market.symbols.url";
+pub(super) const LIST: &str = "twinfeed.market.symbols.list";
+pub(super) const FIELD: &str = "twinfeed.market.symbols.field";
+pub(super) const MATCH: &str = "twinfeed.market.symbols.match";
+const ALL: [&str; 6] = [PER_CONNECTION, FILE, URL, LIST, FIELD, MATCH];
+
+/// How a market finds and divides its symbols.
+pub(super) struct Settings {
+    /// At least 1.
+    pub(super) per_connection: usize,
+    pub(super) source: Source,
+    pub(super) selection: Selection,
+}
+
+/// Where the symbols are listed.
+pub(super) enum Source {
+    Inline(String),
+    /// A path that is absolute, or relative to the definition's file.
+    File(PathBuf),
+    Url(Uri),
+}
+
+/// Returns whether the configuration defines a market.
+pub(crate) fn is_market(config: &Config) -> bool {
+    config.keys().any(|key| key.starts_with(PREFIX))
+}
+
+impl Settings {
+    /// Removes the market's keys from `config` and reads them. An empty value counts as not set.
+    pub(super) fn take(config: &mut Config) -> Result<Self, String> {
+        if let Some(key) = config.keys().find(|key| key.starts_with(PREFIX) && !ALL.contains(&key.as_str())) {
+            let nearest = ALL.into_iter().min_by_key(|known| strsim::osa_distance(key, known));
+            return Err(format!("{key} is unknown; did you mean {}?", nearest.unwrap_or(PER_CONNECTION)));
+        }
+        let mut take = |key| config.remove(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
+        let per_connection = take(PER_CONNECTION).and_then(|text| text.parse().ok()).filter(|number| *number > 0);
+        let per_connection = per_connection.ok_or(format!("{PER_CONNECTION} must be set to a number of at least 1"))?;
+        let source = match (take(SYMBOLS), take(FILE), take(URL)) {
+            (Some(text), None, None) => Source::Inline(text),
+            (None, Some(path), None) => Source::File(path.into()),
+            (None, None, Some(url)) => Source::Url(parse_url(&url)?),
+            _ => return Err(format!("it needs exactly one of {SYMBOLS}, {FILE} and {URL}")),
+        };
+        let filter = take(MATCH).map(|text| Filter::parse(&text)).transpose();
+        let selection = Selection {
+            list: pointer(LIST, take(LIST))?,
+            field: pointer(FIELD, take(FIELD))?,
+            filter: filter.map_err(|why| format!("{MATCH} is invalid: {why}"))?,
+        };
+        if matches!(source, Source::Inline(_)) && selection.needs_json() {
+            return Err(format!("{LIST}, {FIELD} and {MATCH} apply only to a file or a URL"));
+        }
+        Ok(Self { per_connection, source, selection })
+    }
+}
+
+fn pointer(key: &str, value: Option<String>) -> Result<Option<String>, String> {
+    match value {
+        Some(text) if !text.starts_with('/') => Err(format!("{key} must be a JSON pointer, such as /{text}")),
+        value => Ok(value),
+    }
+}
+
+/// The errors do not repeat the URL, because it may contain a secret.
+fn parse_url(text: &str) -> Result<Uri, String> {
+    let is_http = |url: &Uri| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some();
+    let has_login = |url: &Uri| url.authority().is_some_and(|authority| authority.as_str().contains('@'));
+    let url = text.parse::<Uri>().ok().filter(is_http);
+    if text.contains("${") || url.as_ref().is_some_and(has_login) {
+        return Err(format!("{URL} cannot contain a login or a reference; download the list and set {FILE}"));
+    }
+    url.ok_or(format!("{URL} must be an http:// or https:// URL"))
+}

@@ -1,0 +1,181 @@
+//! Finds the symbols in a list, which is plain text or JSON. A list that could be read in two ways is refused, because a
+//! misread list removes symbols.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{
+    filter::Filter,
+    keys::{FIELD, LIST, MATCH},
+    some_of,
+};
+
+/// Ten times the largest crypto venue's list, including its options.
+const SYMBOLS_MAX: usize = 100_000;
+/// Long enough for the 78-digit identifiers of prediction markets.
+const SYMBOL_BYTES_MAX: usize = 128;
+/// First lines that name the column of a spreadsheet.
+const HEADINGS: [&str; 6] = ["symbol", "symbols", "ticker", "tickers", "instrument", "instruments"];
+const SEPARATORS: [char; 3] = [',', ';', '\t'];
+/// Characters that show that the text is markup, a template or a table.
+const NOT_IN_A_SYMBOL: [char; 9] = [',', ';', '"', '\\', '<', '>', '{', '}', '\u{fffd}'];
+
+/// Where the symbols are in a JSON document.
+#[derive(Debug, Default)]
+pub(super) struct Selection {
+    /// The pointer to the entries; None for the whole document.
+    pub(super) list: Option<String>,
+    /// The pointer to the name in an entry. Without it, the name is the entry itself, or its key in an object.
+    pub(super) field: Option<String>,
+    pub(super) filter: Option<Filter>,
+}
+
+impl Selection {
+    pub(super) fn needs_json(&self) -> bool {
+        self.list.is_some() || self.field.is_some() || self.filter.is_some()
+    }
+}
+
+/// The content of a list.
+#[derive(Debug, Default)]
+pub(super) struct Listed {
+    /// At least one symbol, in the order of the list. No two are equal, whatever their case.
+    pub(super) symbols: Vec<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Reads the comma-separated value of a key.
+pub(super) fn of_key(value: &str) -> Result<Listed, String> {
+    let symbols = super::split(value).map(checked).collect::<Result<_, _>>()?;
+    distinct(Listed { symbols, warnings: Vec::new() })
+}
+
+/// Reads a file or a response.
+pub(super) fn of_document(text: &str, selection: &Selection) -> Result<Listed, String> {
+    let content = trim(text);
+    if content.starts_with(['[', '{']) {
+        distinct(Listed { symbols: of_json(content, selection)?, warnings: Vec::new() })
+    } else if selection.needs_json() && !content.is_empty() {
+        Err(format!("it is not a JSON list or object, which {LIST}, {FIELD} and {MATCH} need"))
+    } else {
+        distinct(of_lines(text)?)
+    }
+}
+
+fn of_json(text: &str, selection: &Selection) -> Result<Vec<String>, String> {
+    let document: Value = serde_json::from_str(text).map_err(|error| match error.is_eof() {
+        true => format!("the JSON is truncated: {error}"),
+        false => format!("the JSON is invalid: {error}"),
+    })?;
+    let place = selection.list.as_deref().unwrap_or_default();
+    // An object whose keys are the symbols must be asked for, or the members of an error response would become symbols.
+    let entries: Vec<(Option<&str>, &Value)> = match document.pointer(place) {
+        Some(Value::Array(entries)) => entries.iter().map(|entry| (None, entry)).collect(),
+        Some(Value::Object(entries)) if selection.needs_json() && entries.values().all(Value::is_object) => {
+            entries.iter().map(|(key, entry)| (Some(key.as_str()), entry)).collect()
+        }
+        _ if place.is_empty() => return Err(format!("the JSON is not a list; set {LIST} to the list's pointer")),
+        _ => return Err(format!("the JSON has no list at {place}; check {LIST}")),
+    };
+    let mut symbols = Vec::new();
+    for (number, (key, entry)) in (1..).zip(&entries) {
+        if selection.filter.as_ref().is_some_and(|filter| !filter.matches(entry)) {
+            continue;
+        }
+        let name = match (&selection.field, key) {
+            (Some(field), _) => entry.pointer(field).and_then(name_of).ok_or(format!("it has no name at {field}")),
+            (None, Some(key)) => Ok((*key).to_owned()),
+            (None, None) => name_of(entry).ok_or(format!("it is not a name; set {FIELD} to the name's pointer")),
+        };
+        symbols.push(name.and_then(|name| checked(&name)).map_err(|why| format!("entry {number}: {why}"))?);
+    }
+    if symbols.is_empty() && !entries.is_empty() {
+        return Err(format!("none of its {} entries matches {MATCH}", entries.len()));
+    }
+    Ok(symbols)
+}
+
+fn name_of(value: &Value) -> Option<String> {
+    match value {
+        Value::String(name) => Some(name.clone()),
+        Value::Number(number) if number.is_u64() => Some(number.to_string()),
+        _ => None,
+    }
+}
+
+/// Reads one symbol on each line, or a single line of separated symbols. `#` begins a comment.
+fn of_lines(text: &str) -> Result<Listed, String> {
+    let lines = (1..).zip(text.lines().flat_map(|line| line.split('\r')));
+    let mut rows: Vec<(usize, Vec<&str>)> =
+        lines.map(|(number, line)| (number, cells(line))).filter(|(_, cells)| !cells.is_empty()).collect();
+    let is_single_line = rows.len() == 1;
+    let mut listed = Listed::default();
+    if let Some((number, cells)) = rows.first()
+        && let [heading] = cells[..]
+        && HEADINGS.contains(&heading.to_lowercase().as_str())
+    {
+        listed.warnings.push(format!("line {number}: {heading:?} is read as a heading, and not as a symbol"));
+        rows.remove(0);
+    }
+    for (number, cells) in rows {
+        if cells.len() > 1 && !is_single_line {
+            return Err(format!("line {number} has {} columns; write one symbol on each line", cells.len()));
+        }
+        for cell in cells {
+            let symbol = checked(cell).map_err(|why| format!("line {number}: {why}"))?;
+            if symbol.contains(char::is_whitespace) {
+                return Err(format!("line {number}: {symbol:?} contains a space; begin a comment with #"));
+            }
+            listed.symbols.push(symbol);
+        }
+    }
+    Ok(listed)
+}
+
+/// Returns the cells of a line that are not empty, without their quotes and without the comment.
+fn cells(line: &str) -> Vec<&str> {
+    let line = trim(line);
+    // Excel may begin a file with a line that names the separator.
+    if line.strip_prefix("sep=").is_some_and(|separator| separator.len() <= 1) {
+        return Vec::new();
+    }
+    let begins_comment = |at: &usize| *at == 0 || line[..*at].ends_with(char::is_whitespace);
+    let end = line.match_indices('#').map(|(at, _)| at).find(begins_comment).unwrap_or(line.len());
+    line[..end].split(SEPARATORS).map(|cell| unquoted(trim(cell))).filter(|cell| !cell.is_empty()).collect()
+}
+
+fn unquoted(cell: &str) -> &str {
+    let quotes = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
+    quotes.into_iter().find_map(|(open, close)| cell.strip_prefix(open)?.strip_suffix(close)).map_or(cell, trim)
+}
+
+/// Also removes what editors leave invisibly: byte order marks, zero-width spaces and the end-of-file mark of DOS.
+fn trim(text: &str) -> &str {
+    text.trim_matches(|letter: char| letter.is_whitespace() || matches!(letter, '\u{feff}' | '\u{200b}' | '\u{1a}'))
+}
+
+fn checked(symbol: &str) -> Result<String, String> {
+    let symbol = trim(symbol);
+    if symbol.is_empty() || symbol.len() > SYMBOL_BYTES_MAX {
+        return Err(format!("a symbol has {} bytes, but must have 1 to {SYMBOL_BYTES_MAX}", symbol.len()));
+    }
+    match symbol.chars().find(|letter| letter.is_control() || NOT_IN_A_SYMBOL.contains(letter)) {
+        Some(letter) => Err(format!("{symbol:?} is not a symbol, because it contains {letter:?}")),
+        None => Ok(symbol.to_owned()),
+    }
+}
+
+/// Keeps the first of equal symbols, and checks their number. Nodes compare symbols regardless of case.
+fn distinct(Listed { symbols, mut warnings }: Listed) -> Result<Listed, String> {
+    let mut seen = BTreeSet::new();
+    let (symbols, repeated): (Vec<_>, Vec<_>) = symbols.into_iter().partition(|it| seen.insert(it.to_lowercase()));
+    if !repeated.is_empty() {
+        warnings.push(format!("symbols that are listed again are used once: {}", some_of(&repeated)));
+    }
+    match symbols.len() {
+        0 => Err("the list is empty".to_owned()),
+        1..=SYMBOLS_MAX => Ok(Listed { symbols, warnings }),
+        count => Err(format!("the list has {count} symbols, but the limit is {SYMBOLS_MAX}")),
+    }
+}
