@@ -76,7 +76,7 @@ fn section(text: &mut String, above: &str, command: &mut Command) {
     if !aliases.is_empty() {
         let _ = writeln!(text, "Also: {}.", aliases.join(", "));
     }
-    if !command.has_subcommands() {
+    if !command.has_subcommands() || command.is_args_conflicts_with_subcommands_set() {
         let usage = command.render_usage().to_string();
         let _ = writeln!(text, "\n```text usage\n{}\n```", usage.trim_start_matches("Usage: ").trim_end());
     }

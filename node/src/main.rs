@@ -32,7 +32,7 @@ enum Command {
     /// Demonstrate a three-node cluster that survives kills of the owner, in one terminal
     Demo(tools::demo::Args),
     /// Serve a numbered A/B test feed, or replay a capture
-    Feed(Box<tools::feed::Args>),
+    Feed(Box<tools::feed::Command>),
     /// Read a topic independently and report lost, duplicated or reordered messages
     Verify(tools::verify::Args),
     /// Check that two topics received the same records, such as Kafka Connect's and Twinfeed's
@@ -56,7 +56,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Healthcheck(args) => healthcheck::run(&args),
         Command::Recover(args) => node::recover::run(&args),
         Command::Demo(args) => tool(tools::demo::run(args)),
-        Command::Feed(args) => tool(async { tools::feed::run(*args).await.map(|()| true) }),
+        Command::Feed(command) => tool(async { command.run().await.map(|()| true) }),
         Command::Verify(args) => tool(tools::verify::run(args)),
         Command::Compare(args) => tool(async { tools::compare::run(&args) }),
         Command::Tls(command) => tools::tls::run(command),

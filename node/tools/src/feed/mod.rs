@@ -4,7 +4,9 @@
 //! independent of Twinfeed's nodes.
 
 mod archive;
+mod command;
 mod ledger;
+mod market;
 mod own_messages;
 mod path_state;
 mod request;
@@ -16,6 +18,7 @@ mod tempo;
 use std::{net::SocketAddr, time::Duration};
 
 pub use crate::deprecated::tools_feed::*;
+pub use command::Command;
 pub use ledger::{Ledger, Refusal, SubscriberEntry};
 pub use server::FeedServer;
 pub use tempo::{RatePeriod, Tempo, Timetable};

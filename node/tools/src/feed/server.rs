@@ -34,10 +34,10 @@ use crate::{
 const LOG_TARGET: &str = "twinfeed_node::tools::feed::server";
 
 /// Timeout for reading a request.
-const REQUEST_MAX: Duration = Duration::from_secs(5);
+pub(super) const REQUEST_MAX: Duration = Duration::from_secs(5);
 
 /// Delay after a failed accept.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Capacity of the command channel. A busy connection that falls further behind misses commands, like a slow peer.
 const COMMANDS_MAX: usize = 16;
