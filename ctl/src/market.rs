@@ -19,9 +19,9 @@ use std::{
 use twinfeed_properties::encoding::{self, Decoded};
 use twinfeed_proto::admin::Connector;
 
-pub(crate) use self::keys::{SYMBOLS, is_market};
+pub(crate) use self::keys::{MARKET, SYMBOLS, is_market};
 use self::{
-    keys::{MARKET, Settings, Source},
+    keys::{Settings, Source},
     placement::Shares,
 };
 use crate::{definitions::Definition, error::Error, output::Output};

@@ -17,7 +17,7 @@ use crate::{
     definitions::Config,
     error::Error,
     invocation::Invocation,
-    market::{self, SYMBOLS},
+    market::{self, MARKET, SYMBOLS},
     output::Item,
     text::printable,
 };
@@ -134,6 +134,8 @@ impl Plan {
         let initial_state = definition.initial_state.unwrap_or(TargetState::Running);
         let effect = answer.effect();
         let UpdateConnectorResponse { mut warnings, changes, connector, .. } = answer;
+        // The nodes warn that they do not know this key, but it is meant for wsctl.
+        warnings.retain(|warning| warning.split_once(':').is_none_or(|(key, _)| key != MARKET));
         let present = connector.filter(|_| effect != Effect::Created).map(|connector| connector.target_state());
         if let (Some(wanted), Some(present)) = (definition.initial_state, present) {
             warnings.extend(state_warning(wanted, present));

@@ -9,8 +9,8 @@ use crate::definitions::Config;
 
 /// The symbols of a connector, and one of the ways to list those of a market.
 pub(crate) const SYMBOLS: &str = "twinfeed.symbols";
-/// The key in which a connector names its market.
-pub(super) const MARKET: &str = "twinfeed.symbols.market";
+/// The key in which a connector names its market. Nodes store it like any key that is not theirs, and give it no effect.
+pub(crate) const MARKET: &str = "wsctl.market";
 
 const PREFIX: &str = "twinfeed.market.";
 pub(super) const PER_CONNECTION: &str = "twinfeed.market.symbols.per.connection";

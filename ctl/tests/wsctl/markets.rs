@@ -102,7 +102,7 @@ fn a_connector_that_is_not_of_the_market_is_never_changed() {
     for (name, of) in [("m-1", None), ("m-3", Some("other")), ("copy-2", Some("m")), ("m-02", Some("m"))] {
         let mut connector = running(name);
         connector.config.insert("twinfeed.symbols".into(), "Z".into());
-        connector.config.extend(of.map(|of| ("twinfeed.symbols.market".to_owned(), of.to_owned())));
+        connector.config.extend(of.map(|of| ("wsctl.market".to_owned(), of.to_owned())));
         market.cluster.add(connector);
     }
     market.apply("A,B,C");
