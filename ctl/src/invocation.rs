@@ -76,7 +76,12 @@ impl Invocation {
 
     /// Returns the call options for a long operation that the user can repeat without a request ID.
     pub(crate) fn repeatable(&self) -> Call {
-        Call { deadline: self.wait_timeout(), change: None }
+        self.repeatable_within(MOVE_DEADLINE)
+    }
+
+    /// Like [`Self::repeatable`], with another default for the deadline.
+    pub(crate) fn repeatable_within(&self, default: Duration) -> Call {
+        Call { deadline: self.timeout.unwrap_or(default), change: None }
     }
 
     /// Returns the timeout of a wait.

@@ -502,6 +502,16 @@ impl CoverageService for Fake {
         let periods = self.facts.lock().expect("no test panics while holding it").coverage.clone();
         answer(GetCoverageResponse { periods })
     }
+
+    async fn backfill_connector(
+        &self,
+        request: Request<BackfillConnectorRequest>,
+    ) -> Answer<BackfillConnectorResponse> {
+        let BackfillConnectorRequest { name, start_time, end_time } = request.into_inner();
+        let [from, to] = [start_time, end_time].map(|time| time.unwrap_or_default().seconds);
+        self.show("backfill", &name, &format!("{from} {to}"))?;
+        answer(BackfillConnectorResponse { fetched: 3, written: 0 })
+    }
 }
 
 #[tonic::async_trait]

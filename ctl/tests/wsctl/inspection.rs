@@ -186,3 +186,22 @@ fn log_levels_are_read_and_set_on_each_node() {
     let refused = cluster.wsctl(&["node", "loglevel", "root=debug", "--node", "n2"]);
     assert_eq!(refused.code, 6, "{refused:?}");
 }
+
+#[test]
+fn a_backfill_takes_times_with_a_zone_or_durations_before_now() {
+    let cluster = Cluster::start();
+    cluster.add(running("btc"));
+    let backfill = |more: &[&str]| cluster.wsctl(&[&["connector", "backfill", "btc"], more].concat());
+    let period = || cluster.facts().calls.pop().expect("a call").1;
+
+    let ended = backfill(&["--from", "1970-01-01T00:01:00Z", "--to", "1970-01-01T01:02:00+01:00", "-o", "jsonl"]);
+    assert_eq!((ended.stdout.as_str(), period().as_str()), ("{\"fetched\":\"3\",\"written\":\"0\"}\n", "60 120"));
+    let ended = backfill(&["--from", "90m"]);
+    assert_eq!(ended.stdout, "connector/btc backfilled: 3 messages fetched, 0 written\n");
+    let seconds: Vec<u64> = period().split(' ').map(|seconds| seconds.parse().expect("a number")).collect();
+    assert!((5_400..6_000).contains(&(seconds[1] - seconds[0])), "{seconds:?}");
+
+    for bad in [&["--from", "2026-01-05T14:00:00"][..], &["--from", "1h", "--to", "2h"], &["--from", "900years"]] {
+        assert_eq!(backfill(bad).code, 2, "{bad:?}");
+    }
+}

@@ -28,6 +28,7 @@ const CALLS: &[&str] = &[
     "connector failover btc",
     "connector offsets btc",
     "connector coverage btc",
+    "connector backfill btc --from 1h",
     "connector set btc a=b",
     "connector unset btc a",
     "apply -f FILE",

@@ -1,5 +1,6 @@
 //! `wsctl connector`: the verbs and their shared helpers for fetching connectors and formatting table rows.
 
+mod backfill;
 mod compare;
 mod coverage;
 mod create;
@@ -73,6 +74,9 @@ pub(crate) enum Command {
     /// List the complete periods and the gaps of a stream, from its records (exit 0 no open gap, 1 an open gap)
     #[command(after_help = coverage::EXAMPLES)]
     Coverage(coverage::Arguments),
+    /// Write the messages of a period that the feed's archive has and the topic lacks; waits up to 10 minutes for the result
+    #[command(after_help = backfill::EXAMPLES)]
+    Backfill(backfill::Arguments),
     /// Print live feed messages, each with the nodes that received it, fastest first
     #[command(after_help = tap::EXAMPLES)]
     Tap(tap::Arguments),
@@ -135,6 +139,7 @@ pub(crate) async fn run(invocation: &mut Invocation, command: Command) -> Result
         Command::Coverage(arguments) => return coverage::run(invocation, &arguments).await,
         Command::Probe(arguments) => return probe::run(invocation, *arguments).await,
         Command::Create(arguments) => create::run(invocation, *arguments).await,
+        Command::Backfill(arguments) => backfill::run(invocation, &arguments).await,
         Command::Ls => ls::run(invocation).await,
         Command::Get(Named { name }) => get::run(invocation, &name).await,
         Command::Describe(Named { name }) => describe::run(invocation, &name).await,
