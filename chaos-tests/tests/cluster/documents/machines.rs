@@ -125,8 +125,8 @@ impl Machines {
             ("wss://feed.example/ws", self.feed.url("a")),
             ("wss://a.example/ws", self.feed.url("a")),
             ("wss://b.example/ws", self.feed.url("b")),
-            // The address on which the pages start a test feed of their own.
-            ("127.0.0.1:9001", format!("{}.9:9001", self.net)),
+            // The ports 9001 and 9002, on which the pages start test feeds of their own.
+            ("127.0.0.1:900", format!("{}.9:900", self.net)),
             ("jdbc:postgresql://db.example.com/shop", self.database.jdbc_url()),
         ]
     }
