@@ -115,9 +115,8 @@ fn an_outage_is_filled_by_the_next_owner_and_any_period_on_request() {
     });
     let owner = stream.owner();
     assert!(stream.gaps(&owner).is_some_and(|(open, filled)| open > 0 && filled == 0));
-    stream.cluster.kill(&owner).unwrap();
+    let (_, owner) = stream.kill_owner();
     lacks_b.store(false, Ordering::SeqCst);
-    let owner = stream.owner();
     stream.wait("no open gap", || stream.gaps(&owner).is_some_and(|(open, filled)| open == 0 && filled > 0));
     trading.stop();
     assert_exact(&stream, &provider);

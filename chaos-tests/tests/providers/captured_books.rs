@@ -194,10 +194,8 @@ fn replay_with_kills(format: Format) {
         });
         for share in [4, 2] {
             stream.wait("more messages", || provider.published().len() > capture.messages.len() / share);
-            let owner = stream.owner();
-            stream.cluster.kill(&owner).unwrap();
-            stream.owner();
-            stream.cluster.start_node(&owner).unwrap();
+            let (killed, _) = stream.kill_owner();
+            stream.cluster.start_node(&killed).unwrap();
         }
         replay.join()
     });

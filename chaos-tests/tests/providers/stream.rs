@@ -46,6 +46,14 @@ impl Stream {
         self.cluster.wait_redundant(&self.name).unwrap().status.unwrap().owner
     }
 
+    /// Kills the owner. Returns it and its successor, once the stream is redundant again.
+    pub(crate) fn kill_owner(&mut self) -> (String, String) {
+        let killed = self.owner();
+        self.cluster.kill(&killed).unwrap();
+        self.wait("a new owner", || self.owner() != killed);
+        (killed, self.owner())
+    }
+
     pub(crate) fn records(&self) -> Vec<StoredRecord> {
         records(Broker::shared().bootstrap(), &self.name).unwrap_or_default()
     }
