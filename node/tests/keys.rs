@@ -51,6 +51,14 @@ const SPLIT: &str =
 const CHANNELS: &str = "websocket/tests/feed/messages.rs::channel_numbers_are_replaced_by_names_before_the_filter";
 const SNAPSHOTS: &str = "../chaos-tests/tests/venues/snapshots.rs::a_consumer_can_start_at_any_snapshot";
 
+const SIGNED: &str = "websocket/tests/feed/archive.rs::a_period_is_posted_with_a_signature_over_its_placeholders";
+const PAGES: &str = "websocket/tests/feed/archive.rs::pages_are_followed_by_token_by_number_and_by_the_last_item";
+const PARTS: &str =
+    "websocket/tests/feed/archive.rs::a_long_period_is_requested_in_parts_within_the_rate_limit_and_after_retry_after";
+const BOOK: &str = "websocket/tests/feed/archive.rs::a_book_is_fetched_with_its_number_and_wrapped_with_its_symbol";
+const BOOKS_DUE: &str =
+    "src/pipeline/books_test.rs::a_book_is_fetched_again_after_a_gap_a_break_or_its_interval_and_within_the_rate_limit";
+
 const OF_A_CONNECTOR: &[KeyTest] = &[
     ("websocket.url", CARRIES, "/feed?q=1"),
     ("websocket.subscription.message", CARRIES, "websocket.subscription.message"),
@@ -81,6 +89,45 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
     ("twinfeed.backfill.url", BACKFILL, "GET /v1/BTC"),
     ("twinfeed.backfill.list", BACKFILL, "twinfeed.backfill.list"),
     ("twinfeed.backfill.message", BACKFILL, "twinfeed.backfill.message"),
+    ("twinfeed.backfill.method", SIGNED, "twinfeed.backfill.method"),
+    ("twinfeed.backfill.headers", SIGNED, "twinfeed.backfill.headers"),
+    ("twinfeed.backfill.body", SIGNED, "twinfeed.backfill.body"),
+    ("twinfeed.backfill.page.first", PAGES, "twinfeed.backfill.page.first"),
+    ("twinfeed.backfill.page.field", PAGES, "twinfeed.backfill.page.field"),
+    ("twinfeed.backfill.page.message.field", PAGES, "twinfeed.backfill.page.message.field"),
+    (
+        "twinfeed.backfill.cursor.field",
+        "websocket/tests/feed/archive.rs::a_request_is_repeated_during_an_outage_but_not_after_a_refusal",
+        "twinfeed.backfill.cursor.field",
+    ),
+    ("twinfeed.backfill.requests.per.minute", PARTS, "twinfeed.backfill.requests.per.minute"),
+    ("twinfeed.backfill.period.max.ms", PARTS, "twinfeed.backfill.period.max.ms"),
+    (
+        "twinfeed.backfill.margin.ms",
+        "../chaos-tests/tests/providers/archives.rs::an_outage_is_filled_by_the_next_owner_and_any_period_on_request",
+        "twinfeed.backfill.margin.ms",
+    ),
+    (
+        "twinfeed.backfill.age.max.ms",
+        "src/pipeline/archive/open_gaps.rs::near_gaps_are_filled_together_and_one_that_fails_does_not_delay_the_others",
+        "forget_before",
+    ),
+    (
+        "twinfeed.backfill.bytes.max",
+        "websocket/tests/feed/archive.rs::an_answer_that_may_be_incomplete_is_an_error",
+        "twinfeed.backfill.bytes.max",
+    ),
+    ("twinfeed.snapshot.url", BOOK, "POST /book?symbol="),
+    ("twinfeed.snapshot.method", BOOK, "twinfeed.snapshot.method"),
+    ("twinfeed.snapshot.headers", BOOK, "twinfeed.snapshot.headers"),
+    ("twinfeed.snapshot.body", BOOK, "twinfeed.snapshot.body"),
+    ("twinfeed.snapshot.message", BOOK, "twinfeed.snapshot.message"),
+    ("twinfeed.snapshot.sequence.field", BOOK, "twinfeed.snapshot.sequence.field"),
+    ("twinfeed.snapshot.requests.per.minute", BOOKS_DUE, "twinfeed.snapshot.requests.per.minute"),
+    ("twinfeed.snapshot.update.sequence.field", BOOK, "update.last"),
+    ("twinfeed.snapshot.update.first.field", BOOKS_DUE, "a24-24"),
+    ("twinfeed.snapshot.update.previous.field", BOOK, "twinfeed.snapshot.update.previous.field"),
+    ("twinfeed.snapshot.update.match", BOOK, "twinfeed.snapshot.update.match"),
     ("twinfeed.gap.topic.name", CHOSEN, "t-gaps"),
     (
         "twinfeed.gap.heartbeat.interval.ms",

@@ -14,6 +14,7 @@ pub const BACKFILL_PAGE_MESSAGE_FIELD: &str = "twinfeed.backfill.page.message.fi
 pub const BACKFILL_CURSOR_FIELD: &str = "twinfeed.backfill.cursor.field";
 pub const BACKFILL_RATE: &str = "twinfeed.backfill.requests.per.minute";
 pub const BACKFILL_MARGIN_MS: &str = "twinfeed.backfill.margin.ms";
+pub const BACKFILL_PERIOD_MAX_MS: &str = "twinfeed.backfill.period.max.ms";
 pub const BACKFILL_AGE_MAX_MS: &str = "twinfeed.backfill.age.max.ms";
 pub const BACKFILL_BYTES_MAX: &str = "twinfeed.backfill.bytes.max";
 
@@ -83,6 +84,13 @@ pub(super) const ARCHIVE_TABLE: &[Key] = &[
          clocks of the nodes and the archive, and the time that a message takes to appear in the archive.",
     )
     .or("2000")
+    .long()
+    .low(),
+    Key::new(
+        BACKFILL_PERIOD_MAX_MS,
+        KeyKind::Number { min: 1_000, max: 366 * DAY_MS },
+        "Longest period in milliseconds that one request may name. A longer gap is requested in parts. If unset, there is no limit.",
+    )
     .long()
     .low(),
     Key::new(

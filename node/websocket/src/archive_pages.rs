@@ -53,7 +53,7 @@ impl<'a> Pages<'a> {
             // A request without an end would otherwise follow a busy feed for ever.
             let has_reached_present = is_shorter && !self.spec.has_end;
             self.next = (next != current && !has_reached_present).then(|| next.into_owned());
-            return Ok(without(items, &previous));
+            return Ok(without(items, &previous, |item| item.as_bytes()));
         }
         if !items.is_empty() && items == previous {
             return Err("sent the same page twice; check where the request has {page}".to_owned());
@@ -69,13 +69,13 @@ impl<'a> Pages<'a> {
     }
 }
 
-/// Removes one item for each equal one in `previous`. A page that begins at the last item's value repeats that item.
-fn without(mut items: Vec<String>, previous: &[String]) -> Vec<String> {
-    let mut counts: HashMap<&str, usize> = HashMap::new();
+/// Removes one item for each equal one in `previous`. A request that begins where the last one ended may repeat its items.
+pub(super) fn without<T>(mut items: Vec<T>, previous: &[T], bytes: fn(&T) -> &[u8]) -> Vec<T> {
+    let mut counts: HashMap<&[u8], usize> = HashMap::new();
     for item in previous {
-        *counts.entry(item).or_default() += 1;
+        *counts.entry(bytes(item)).or_default() += 1;
     }
-    items.retain(|item| match counts.get_mut(item.as_str()).filter(|count| **count > 0) {
+    items.retain(|item| match counts.get_mut(bytes(item)).filter(|count| **count > 0) {
         Some(count) => {
             *count -= 1;
             false

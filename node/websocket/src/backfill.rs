@@ -18,7 +18,7 @@ use twinfeed_runtime::clock::wall_ns;
 use twinfeed_writer::{BackfillRange, Backoff};
 
 use super::{
-    archive_pages::Pages,
+    archive_pages::{Pages, without},
     escaping::Place,
     http_request::{Placeholders, RequestError, in_json_string, send},
     session::Subscription,
@@ -28,9 +28,16 @@ const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The pauses of all requests while the archive is overloaded or cannot be reached, unless it asks for longer ones.
 const OUTAGE_BACKOFF: Backoff = Backoff::from_millis(500, 30_000);
 
+/// The delay before a gap that is too large is fetched again. A changed configuration is tried at once.
+const TOO_LARGE_RETRY: Duration = Duration::from_secs(24 * 60 * 60);
+
 /// What to ask an archive for.
-#[derive(Debug, Clone, Default)]
-pub struct ArchiveQuery(Placeholders);
+#[derive(Debug, Clone)]
+pub struct ArchiveQuery {
+    values: Placeholders,
+    /// The first and the last Unix millisecond, unless the query is for sequence numbers.
+    period_ms: Option<(u64, u64)>,
+}
 
 impl ArchiveQuery {
     /// Asks for a range of sequence numbers.
@@ -40,25 +47,44 @@ impl ArchiveQuery {
         values.set("{to}", range.to);
         values.set("{count}", (range.to - range.from).saturating_add(1));
         values.set(CHANNEL, &range.channel);
-        Self(values)
+        Self { values, period_ms: None }
     }
 
     /// Asks for a period in Unix milliseconds, of one symbol or of the whole feed.
     pub fn period(from_ms: u64, to_ms: u64, symbol: Option<&str>, cursor: Option<&str>) -> Self {
-        let iso = |at_ms: u64| {
-            let time = i64::try_from(at_ms).ok().and_then(|at_ms| jiff::Timestamp::from_millisecond(at_ms).ok());
-            format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX))
-        };
         let mut values = symbol.map(Placeholders::of_symbol).unwrap_or_default();
-        values.set("{from_ms}", from_ms);
-        values.set("{to_ms}", to_ms);
-        values.set("{from_s}", from_ms / 1_000);
-        values.set("{to_s}", to_ms.div_ceil(1_000));
-        values.set("{from_iso}", iso(from_ms));
-        values.set("{to_iso}", iso(to_ms));
         values.set("{cursor}", cursor.unwrap_or_default());
-        Self(values)
+        Self { values, period_ms: Some((from_ms, to_ms)) }
     }
+
+    /// Returns the values for each part of the query. Neighbours share a bound, because an archive may exclude either one.
+    fn parts(&self, period_ms_max: Option<u64>) -> impl Iterator<Item = Placeholders> {
+        let (from_ms, to_ms) = self.period_ms.unwrap_or_default();
+        let end_of = move |start_ms: u64| start_ms.saturating_add(period_ms_max.unwrap_or(u64::MAX)).min(to_ms);
+        let starts = std::iter::successors(Some(from_ms), move |start_ms| {
+            Some(end_of(*start_ms)).filter(|end_ms| *end_ms < to_ms)
+        });
+        starts.map(move |start_ms| {
+            let mut values = self.values.clone();
+            if self.period_ms.is_some() {
+                set_period(&mut values, start_ms, end_of(start_ms));
+            }
+            values
+        })
+    }
+}
+
+fn set_period(values: &mut Placeholders, from_ms: u64, to_ms: u64) {
+    let iso = |at_ms: u64| {
+        let time = i64::try_from(at_ms).ok().and_then(|at_ms| jiff::Timestamp::from_millisecond(at_ms).ok());
+        format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX))
+    };
+    values.set("{from_ms}", from_ms);
+    values.set("{to_ms}", to_ms);
+    values.set("{from_s}", from_ms / 1_000);
+    values.set("{to_s}", to_ms.div_ceil(1_000));
+    values.set("{from_iso}", iso(from_ms));
+    values.set("{to_iso}", iso(to_ms));
 }
 
 /// A feed's archive. Clones share the limit on requests.
@@ -89,12 +115,28 @@ impl Archive {
         attempts: u32,
         bytes_max: usize,
     ) -> Result<Vec<Frame>, RequestError> {
-        let mut values = query.0.clone();
+        let mut frames: Vec<Frame> = Vec::new();
+        let mut last_part = 0;
+        let mut bytes_left = bytes_max;
+        for values in query.parts(self.spec.period_ms_max) {
+            let part = self.fetch_pages(values, attempts, &mut bytes_left).await?;
+            let part = without(part, &frames[last_part..], |frame| &frame.payload);
+            last_part = frames.len();
+            frames.extend(part);
+        }
+        Ok(frames)
+    }
+
+    async fn fetch_pages(
+        &self,
+        mut values: Placeholders,
+        attempts: u32,
+        bytes_left: &mut usize,
+    ) -> Result<Vec<Frame>, RequestError> {
         let template = self.message_template(&values).await?;
         let first = self.spec.paging.as_ref().map(|paging| values.fill(&paging.first, Place::Verbatim));
         let mut pages = Pages::new(&self.spec, first.unwrap_or_default());
         let mut frames = Vec::new();
-        let mut bytes = 0;
         while let Some(page) = pages.next() {
             values.set("{page}", page);
             let body = self.request(&values, attempts).await?;
@@ -102,17 +144,17 @@ impl Archive {
             for item in items.map_err(|why| RequestError::new(format!("{} {why}", self.spec.request.public_url)))? {
                 let text = template.as_ref().map(|template| template.to(item.as_bytes())).unwrap_or(item);
                 if self.feed.spec.rules.messages.filter.as_ref().is_none_or(|filter| filter.is(text.as_bytes())) {
-                    bytes += text.len();
+                    *bytes_left = bytes_left.checked_sub(text.len()).ok_or_else(|| self.too_large())?;
                     frames.push(Frame { kind: FrameKind::Text, payload: text.into(), received_at_ns: wall_ns() });
                 }
             }
-            if bytes > bytes_max {
-                let limit = self.spec.bytes_max;
-                let reason = format!("the messages have more than {limit} bytes; raise {BACKFILL_BYTES_MAX}");
-                return Err(RequestError { reason, concerns_all: true, retry_after: None });
-            }
         }
         Ok(frames)
+    }
+
+    fn too_large(&self) -> RequestError {
+        let reason = format!("the messages have more than {} bytes; raise {BACKFILL_BYTES_MAX}", self.spec.bytes_max);
+        RequestError { reason, concerns_all: true, retry_after: Some(TOO_LARGE_RETRY) }
     }
 
     async fn request(&self, values: &Placeholders, attempts: u32) -> Result<bytes::Bytes, RequestError> {

@@ -127,6 +127,7 @@ pub(super) async fn send(
     let endpoint = Endpoint::parse_http(&moment.resolve(&filled(&spec.url, Place::Url), Place::Url, secrets).await?)
         .ok_or_else(|| RequestError::new(format!("{url} is not a valid URL once its references are resolved")))?;
     let body = moment.resolve(&filled(&spec.body, Place::Body), Place::Body, secrets).await?;
+    moment.sent.note_body(&body);
     let mut headers = Vec::new();
     for (name, value) in &spec.headers {
         let value = moment.resolve(&filled(value, Place::Header), Place::Header, secrets).await?;

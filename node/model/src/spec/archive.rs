@@ -49,6 +49,8 @@ pub struct ArchiveSpec {
     pub cursor: Option<CursorSpec>,
     pub requests_per_minute: u64,
     pub margin_ms: u64,
+    /// The longest period of one request.
+    pub period_ms_max: Option<u64>,
     pub age_ms_max: u64,
     pub bytes_max: usize,
 }
@@ -81,6 +83,7 @@ impl From<&BackfillSpec> for ArchiveSpec {
             cursor: None,
             requests_per_minute: u64::MAX,
             margin_ms: 0,
+            period_ms_max: None,
             age_ms_max: 0,
             bytes_max: usize::MAX,
         }
@@ -129,6 +132,7 @@ impl ConfigReader<'_> {
             }),
             requests_per_minute: self.unsigned(keys::BACKFILL_RATE),
             margin_ms: self.unsigned(keys::BACKFILL_MARGIN_MS),
+            period_ms_max: Some(self.unsigned(keys::BACKFILL_PERIOD_MAX_MS)).filter(|ms| *ms > 0),
             age_ms_max: self.unsigned(keys::BACKFILL_AGE_MAX_MS),
             bytes_max: usize::try_from(self.unsigned(keys::BACKFILL_BYTES_MAX)).unwrap_or(usize::MAX),
             request,
@@ -162,6 +166,13 @@ impl ConfigReader<'_> {
             _ if !spec.is_by_number && !STARTS.iter().any(|start| self.archive_request_uses(start)) => (
                 "The request names the end of the gap, but not its start".to_owned(),
                 format!("add one of {}", STARTS.join(", ")),
+            ),
+            _ if spec.period_ms_max.is_some() && (!spec.has_end || spec.uses_cursor) => (
+                format!(
+                    "{} needs a request that names a period by its start and its end",
+                    keys::BACKFILL_PERIOD_MAX_MS
+                ),
+                format!("remove {}", keys::BACKFILL_PERIOD_MAX_MS),
             ),
             _ if self.has_value(DEDUP_MODE, "none") => (
                 format!("An archive cannot be combined with {DEDUP_MODE}=none, because gaps are not reliably found"),

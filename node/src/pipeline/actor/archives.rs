@@ -126,8 +126,14 @@ impl WriterActor {
 
     /// Returns the answer to a request, or `None` if it has to wait.
     fn answer(&self, stream: StreamId, condition: &Condition) -> Option<bool> {
+        // A new connection may begin with recent messages, which must be in the topic before it is compared.
+        let is_read = || self.writer.merge_status(stream).is_some_and(|it| it.own_aligned || it.standby_aligned);
         match *condition {
-            Condition::CompleteThrough(at_ms) if self.writer.complete_through_ms(stream) >= Some(at_ms) => Some(true),
+            Condition::CompleteThrough(at_ms)
+                if self.writer.complete_through_ms(stream) >= Some(at_ms) && is_read() =>
+            {
+                Some(true)
+            }
             Condition::CompleteThrough(at_ms) => {
                 if wall_ms() >= at_ms {
                     self.connections.request_pings(stream);

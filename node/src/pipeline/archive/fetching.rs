@@ -1,6 +1,6 @@
 //! Asks the archive for the messages of one period: by time, from a cursor, or by the numbers that the topic lacks.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use twinfeed_dedup::SequenceFields;
 use twinfeed_writer::BackfillRange;
@@ -31,12 +31,20 @@ pub(super) struct Fetched {
     pub(super) from_ms: u64,
     /// The first reason why they are not all, and how many requests have failed.
     pub(super) failure: Option<(String, u64)>,
+    /// The least time before another attempt is worth making.
+    pub(super) retry_after: Duration,
     bytes_left: usize,
 }
 
 impl Fetched {
     fn new(archive: &Archive, from_ms: u64) -> Self {
-        Self { frames: Vec::new(), from_ms, failure: None, bytes_left: archive.spec().bytes_max }
+        Self {
+            frames: Vec::new(),
+            from_ms,
+            failure: None,
+            retry_after: Duration::ZERO,
+            bytes_left: archive.spec().bytes_max,
+        }
     }
 
     fn add(&mut self, frames: Vec<Frame>) {
@@ -48,6 +56,7 @@ impl Fetched {
     fn fail(&mut self, name: &str, error: &RequestError) -> bool {
         let why = if name.is_empty() { error.reason.clone() } else { format!("{name}: {error}") };
         self.failure.get_or_insert((why, 0)).1 += 1;
+        self.retry_after = self.retry_after.max(error.retry_after.unwrap_or_default());
         !error.concerns_all
     }
 }

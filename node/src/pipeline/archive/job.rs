@@ -15,7 +15,11 @@ use twinfeed_writer::{
     completeness::{GapCause, ReportedGap},
 };
 
-use super::{OpenGaps, Period, Topics, comparison::Comparison, fetching};
+use super::{
+    OpenGaps, Period, Topics,
+    comparison::Comparison,
+    fetching::{self, Fetched},
+};
 use crate::{
     clock::wall_ms,
     feed::Archive,
@@ -36,7 +40,7 @@ const REPORT_AGAIN_MS: u64 = 600_000;
 
 /// What the job asks of the writer's actor. A request is answered before the next one is taken.
 pub(in crate::pipeline) enum StreamRequest {
-    /// Answer once every message that the feed sent before this time is in the topic or in a gap.
+    /// Answer once the feed is being read, and every message that it sent before this time is in the topic or in a gap.
     CompleteThrough {
         at_ms: u64,
         reply: oneshot::Sender<bool>,
@@ -135,8 +139,10 @@ impl FillJob {
         if gaps.is_empty() && !is_requested {
             return Ok(BackfillCounts { fetched: 0, written: 0 });
         }
-        let result = self.fetch_and_write(widened, gaps.clone()).await;
-        self.gaps.send_modify(|open| open.tried(&gaps, wall_ms()));
+        let fetched = self.fetch(&widened, &gaps).await;
+        let retry_after = fetched.as_ref().map_or(Duration::ZERO, |fetched| fetched.retry_after);
+        let result = async { self.write_missing(fetched?, widened, gaps.clone()).await }.await;
+        self.gaps.send_modify(|open| open.tried(&gaps, wall_ms() + retry_after.as_millis() as u64));
         let (counts, is_suspect) = result?;
         let BackfillCounts { fetched, written } = counts;
         let mut message = format!("{written} of its {fetched} messages were missing, and are written out of order");
@@ -148,15 +154,23 @@ impl FillJob {
         Ok(counts)
     }
 
-    /// Returns the counts, and whether the archive's messages seem to differ from the feed's.
-    async fn fetch_and_write(&self, period: Period, gaps: Vec<ReportedGap>) -> Result<(BackfillCounts, bool), String> {
-        let fetched = match &self.identity {
+    async fn fetch(&self, period: &Period, gaps: &[ReportedGap]) -> Result<Fetched, String> {
+        match &self.identity {
             MessageIdentity::Numbered(fields) if self.archive.spec().is_by_number => {
                 let may_lack_end = gaps.is_empty() || gaps.iter().any(|gap| gap.cause != GapCause::MissingNumbers);
-                fetching::by_numbers(&self.archive, fields, &self.topics, &period, may_lack_end).await?
+                fetching::by_numbers(&self.archive, fields, &self.topics, period, may_lack_end).await
             }
-            _ => fetching::by_period(&self.archive, &self.symbols, &self.topics, &period).await?,
-        };
+            _ => fetching::by_period(&self.archive, &self.symbols, &self.topics, period).await,
+        }
+    }
+
+    /// Returns the counts, and whether the archive's messages seem to differ from the feed's.
+    async fn write_missing(
+        &self,
+        fetched: Fetched,
+        period: Period,
+        gaps: Vec<ReportedGap>,
+    ) -> Result<(BackfillCounts, bool), String> {
         let count = fetched.frames.len() as u64;
         let mut comparison = Comparison::new(fetched.frames, &self.identity, self.distinct, period);
         if count > 0 {

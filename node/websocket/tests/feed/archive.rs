@@ -1,5 +1,7 @@
 //! Requests to a provider's archive for a period, and for its order books.
 
+use std::time::{Duration, Instant};
+
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use twinfeed_model::{
     connector::Config,
@@ -129,6 +131,26 @@ async fn a_request_is_repeated_during_an_outage_but_not_after_a_refusal() {
     assert!(found.is_err_and(|error| error.concerns_all && error.retry_after.is_some_and(|wait| wait.as_secs() == 7)));
     let (found, _) = fetch(&keys, &[("404 Not Found", "")]).await;
     assert!(found.is_err_and(|error| !error.concerns_all));
+}
+
+#[tokio::test]
+async fn a_long_period_is_requested_in_parts_within_the_rate_limit_and_after_retry_after() {
+    let keys = [
+        ("twinfeed.backfill.url", "HTTP/{from_ms}-{to_ms}"),
+        ("twinfeed.backfill.period.max.ms", "25000"),
+        ("twinfeed.backfill.requests.per.minute", "300"),
+    ];
+    let responses = [
+        ("200 OK", "[1,2]"),
+        ("429 Too Many Requests\r\nRetry-After: 1", ""),
+        ("200 OK", "[2,3,3]"),
+        ("200 OK", "[4]"),
+    ];
+    let start = Instant::now();
+    let (found, requests) = fetch(&keys, &responses).await;
+    assert_eq!(targets(&requests), ["/1500-26500", "/26500-51500", "/26500-51500", "/51500-61500"]);
+    assert_eq!(found.as_deref(), Ok("1 2 3 3 4"));
+    assert!(start.elapsed() >= Duration::from_millis(200 + 1_000 + 200));
 }
 
 const BOOKS: [(&str, &str); 4] = [
