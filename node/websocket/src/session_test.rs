@@ -9,7 +9,10 @@ use tokio::{
     time::timeout,
 };
 use tokio_tungstenite::{WebSocketStream, tungstenite::protocol::Role};
-use twinfeed_model::{connector::Config, spec::ConnectorSpec};
+use twinfeed_model::{
+    connector::Config,
+    spec::{ConnectorSpec, FeedOptions},
+};
 use twinfeed_writer::marks::{Confirmation, Mark};
 
 use super::*;
@@ -66,6 +69,8 @@ async fn with_session(pairs: &[(&str, &str)], test: impl AsyncFnOnce(&mut Client
     let feed = ConnectorSpec::parse("c", &config).unwrap().0.feed;
     let origin = Instant::now() - Duration::from_secs(5);
     let (session, handle, inbox) = Session::with_marks(Subscription::new(feed, false, DialOptions::default()), origin);
+    let session =
+        session.with_context(StreamContext { options: Arc::new(FeedOptions::of(&config)), ..Default::default() });
     let mut client = Client { handle, inbox, listener, origin, subscription: 0, subscribed_ms: 0, alive_ms: 0 };
     tokio::select! {
         () = session.run() => panic!("the session has ended"),
@@ -383,6 +388,41 @@ async fn marks_do_not_restart_the_idle_timeout() {
         tokio::join!(answering, client.until(Seen::Closed));
         let reason = client.handle.status().borrow().last_error.clone();
         assert!(reason.starts_with("no message for 300 ms"), "{reason}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_mark_follows_the_message_that_was_incomplete_when_its_pong_arrived() {
+    with_session(&[("twinfeed.split.delimiter", ";")], async |client| {
+        let mut server = client.accept().await;
+        let number = server.expect(PING).await;
+        server.send(&[(TEXT, "one;tw"), (PONG, &number), (TEXT, "o;thr")]).await;
+        let subscribed = Seen::Subscribed(Confirmation::SingleRequest);
+        assert_eq!(
+            client.until(Seen::Alive).await,
+            [Seen::Opened, frame("one"), frame("two"), subscribed, Seen::Alive]
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_subscription_begins_only_after_the_doubtful_messages_that_it_has_dropped() {
+    let keys =
+        [("twinfeed.cursor.field", "/c"), ("twinfeed.cursor.parameter", "c"), ("websocket.reconnect.interval.ms", "1")];
+    with_session(&keys, async |client| {
+        client.accept().await.send(&[(TEXT, r#"{"c":100}"#)]).await;
+        client.until(Seen::Closed).await;
+        let mut server = client.accept().await;
+        let number = server.expect(PING).await;
+        server.send(&[(PONG, &number), (TEXT, r#"{"c":60}"#)]).await;
+        sleep(Duration::from_millis(200)).await;
+        let dropped_ms = client.now_ms();
+        server.send(&[(TEXT, r#"{"c":100}"#)]).await;
+        let subscribed = Seen::Subscribed(Confirmation::SingleRequest);
+        assert_eq!(client.until(Seen::Alive).await, [Seen::Opened, frame(r#"{"c":100}"#), subscribed, Seen::Alive]);
+        assert!(client.subscribed_ms >= dropped_ms);
     })
     .await;
 }

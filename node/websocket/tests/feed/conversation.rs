@@ -187,3 +187,70 @@ async fn a_missing_response_ends_the_attempt() {
         feed.stop().await;
     }
 }
+
+#[tokio::test]
+async fn a_challenge_in_an_acknowledgement_is_signed_in_every_later_message() {
+    let server = listen().await;
+    let keys = [
+        ("websocket.subscription.message", "challenge"),
+        ("twinfeed.symbols", "A,B"),
+        ("twinfeed.symbols.subscribe", r#"{"s":"{symbol}","c":${ack:/message},"signed":"${var:sign}"}"#),
+        ("twinfeed.vars.sign.type", "digest"),
+        ("twinfeed.vars.sign.algorithm", "sha1"),
+        ("twinfeed.vars.sign.encoding", "hex"),
+        ("twinfeed.vars.sign.message", "${ack:/message}"),
+        ("twinfeed.websocket.subscription.ack.match", "/event"),
+    ];
+    let mut feed = Feed::start(&server.url, &keys);
+    let (mut socket, _) = server.websocket().await;
+    assert_eq!(receive_text(&mut socket).await, "challenge");
+    send_text(&mut socket, r#"{"event":"challenge","message":"abc"}"#).await;
+    for symbol in ["A", "B"] {
+        let expected = format!(r#"{{"s":"{symbol}","c":"abc","signed":"a9993e364706816aba3e25717850c26c9cd0d89d"}}"#);
+        assert_eq!(receive_text(&mut socket).await, expected);
+        send_text(&mut socket, r#"{"event":"subscribed"}"#).await;
+    }
+    feed.opened().await;
+    feed.stop().await;
+}
+
+#[tokio::test]
+async fn a_heartbeat_has_the_last_sequence_number_and_null_before_the_first() {
+    let server = listen().await;
+    let keys = [
+        ("twinfeed.websocket.ping.message", r#"{"d":${last:/s}}"#),
+        ("twinfeed.websocket.ping.message.interval.ms", "100"),
+    ];
+    let mut feed = Feed::start(&server.url, &keys);
+    let (mut socket, _) = server.websocket().await;
+    assert_eq!(receive_text(&mut socket).await, r#"{"d":null}"#);
+    for message in [r#"{"s":41}"#, r#"{"s":42}"#, r#"{"s":null}"#, "{}"] {
+        send_text(&mut socket, message).await;
+    }
+    feed.opened().await;
+    feed.frames(4).await;
+    // The heartbeats that were sent meanwhile come first.
+    let has_last = async { while receive_text(&mut socket).await != r#"{"d":42}"# {} };
+    tokio::time::timeout(crate::kit::DEADLINE, has_last).await.expect("a heartbeat with the last number");
+    assert_eq!(receive_text(&mut socket).await, r#"{"d":42}"#);
+    feed.stop().await;
+}
+
+#[tokio::test]
+async fn a_fatal_close_code_ends_the_session_and_another_code_does_not() {
+    use tokio_tungstenite::tungstenite::protocol::CloseFrame;
+
+    let server = listen().await;
+    let keys = [("twinfeed.websocket.close.fatal.codes", "4004,4010-4014")];
+    let mut feed = Feed::start(&server.url, &[&QUICK[..], &keys].concat());
+    for code in [4009, 4014] {
+        let (mut socket, _) = server.websocket().await;
+        feed.opened().await;
+        socket.close(Some(CloseFrame { code: code.into(), reason: "why".into() })).await.expect("closed");
+        feed.closed().await;
+    }
+    assert_eq!(
+        feed.gave_up().await,
+        "the server closed the connection: 4014 why; that code is in twinfeed.websocket.close.fatal.codes"
+    );
+}

@@ -22,10 +22,10 @@ use tokio_tungstenite::{
 use twinfeed_model::{
     connector::Config,
     frame::{FeedEvent, Frame},
-    spec::ConnectorSpec,
+    spec::{ConnectorSpec, FeedOptions},
 };
 use twinfeed_runtime::queue::Receiver;
-use twinfeed_websocket::{DialOptions, Session, SessionHandle, Subscription, inbox};
+use twinfeed_websocket::{DialOptions, Session, SessionHandle, StreamContext, Subscription, inbox};
 
 /// Only a failing test reaches this deadline.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
@@ -43,23 +43,46 @@ pub(crate) struct Feed {
     pub(crate) running: JoinHandle<()>,
 }
 
-pub(crate) fn subscription(url: &str, pairs: &[(&str, &str)]) -> Subscription {
+pub(crate) fn config(url: &str, pairs: &[(&str, &str)]) -> Config {
     let mut config: Config = pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     config.insert("websocket.url".into(), url.into());
     config.insert("kafka.topic".into(), "t".into());
-    let (spec, _) = ConnectorSpec::parse("c", &config).expect("a valid configuration");
+    config
+}
+
+pub(crate) fn subscription(url: &str, pairs: &[(&str, &str)]) -> Subscription {
+    let (spec, _) = ConnectorSpec::parse("c", &config(url, pairs)).expect("a valid configuration");
     Subscription { url: spec.feed.primary_url.clone(), spec: Arc::new(spec.feed), dial: DialOptions::default() }
 }
 
 impl Feed {
     pub(crate) fn start(url: &str, pairs: &[(&str, &str)]) -> Self {
-        Self::start_with(subscription(url, pairs))
+        Self::start_in(StreamContext::default(), url, pairs)
+    }
+
+    /// Starts the session of a stream. The options of `context` are taken from `pairs`.
+    pub(crate) fn start_in(context: StreamContext, url: &str, pairs: &[(&str, &str)]) -> Self {
+        let options = Arc::new(FeedOptions::of(&config(url, pairs)));
+        Self::spawn(subscription(url, pairs), StreamContext { options, ..context })
     }
 
     pub(crate) fn start_with(subscription: Subscription) -> Self {
+        Self::spawn(subscription, StreamContext::default())
+    }
+
+    fn spawn(subscription: Subscription, context: StreamContext) -> Self {
         let (out, events) = inbox(&subscription.spec);
         let (session, handle) = Session::new(subscription, out);
-        Self { events, handle, running: tokio::spawn(session.run()) }
+        Self { events, handle, running: tokio::spawn(session.with_context(context).run()) }
+    }
+
+    /// Waits until the status has a last error that `is_expected`, and returns it.
+    pub(crate) async fn last_error(&self, is_expected: impl Fn(&str) -> bool) -> String {
+        let mut status = self.handle.status();
+        let _ = tokio::time::timeout(DEADLINE, status.wait_for(|status| is_expected(&status.last_error))).await;
+        let last_error = status.borrow().last_error.clone();
+        assert!(is_expected(&last_error), "{last_error}");
+        last_error
     }
 
     pub(crate) async fn event(&mut self) -> FeedEvent {

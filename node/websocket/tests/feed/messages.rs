@@ -94,3 +94,34 @@ async fn with_keep_every_message_of_a_burst_is_answered_and_written() {
     assert_eq!(texts(&feed.frames(50).await)[49], r#"{"id":"e50"}"#);
     feed.stop().await;
 }
+
+#[tokio::test]
+async fn a_delimiter_ends_each_message_wherever_the_frames_end() {
+    let server = listen().await;
+    let keys = [
+        ("twinfeed.split.delimiter", r"\r\n"),
+        ("twinfeed.websocket.ignore.match", "0x4d534720"),
+        ("twinfeed.websocket.reply.match", "=PING"),
+        ("twinfeed.websocket.reply.message", "PONG"),
+    ];
+    let mut feed = Feed::start(&server.url, &keys);
+    let (mut socket, _) = server.websocket().await;
+    for frame in ["MSG a 1 3\r\none\r\nPING\r\nMSG a 1 3\r\ntw", "o\r", "\nMSG a 1 5\r\nthree\r\n"] {
+        send_text(&mut socket, frame).await;
+    }
+    feed.opened().await;
+    assert_eq!(texts(&feed.frames(3).await), ["one", "two", "three"]);
+    assert_eq!(receive_text(&mut socket).await, "PONG");
+    feed.stop().await;
+}
+
+#[tokio::test]
+async fn the_cursor_of_an_envelope_is_copied_into_the_elements_that_can_take_it() {
+    let keys =
+        [("twinfeed.split.field", "/data"), ("twinfeed.cursor.field", "/at/n"), ("twinfeed.cursor.parameter", "c")];
+    let messages = [r#"{"at":{"n":"7"},"data":[{"p":1},{ },{"at":{"n":8}},9]}"#, r#"{"data":[{"p":2}]}"#];
+    assert_eq!(
+        delivered(&keys, &messages).await,
+        [r#"{"at":{"n":"7"},"p":1}"#, r#"{"at":{"n":"7"} }"#, r#"{"at":{"n":8}}"#, "9", r#"{"p":2}"#]
+    );
+}

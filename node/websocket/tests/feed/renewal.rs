@@ -1,9 +1,15 @@
 //! Connections that resume from a cursor, or replace one whose end the server has announced.
 
-use futures_util::StreamExt;
-use tokio_tungstenite::tungstenite::Message;
+use std::sync::Arc;
 
-use crate::kit::{Feed, QUICK, listen, receive_text, send_text, texts};
+use futures_util::StreamExt;
+use tokio::sync::watch;
+use tokio_tungstenite::tungstenite::Message;
+use twinfeed_dedup::SubscriptionId;
+use twinfeed_model::report::{Role, WriterReport};
+use twinfeed_websocket::StreamContext;
+
+use crate::kit::{DEADLINE, Feed, QUICK, Server, listen, receive_text, send_text, texts};
 
 #[tokio::test]
 async fn the_new_connection_is_subscribed_before_the_old_one_is_closed() {
@@ -34,6 +40,64 @@ async fn the_new_connection_is_subscribed_before_the_old_one_is_closed() {
     assert!(matches!(old.next().await, Some(Ok(Message::Close(_)))));
     assert_ne!(feed.opened().await, first);
     assert_eq!(texts(&feed.frames(1).await), ["2"]);
+    feed.stop().await;
+}
+
+async fn expect_close(socket: &mut Server) {
+    let message = tokio::time::timeout(DEADLINE, socket.next()).await.expect("a message within the deadline");
+    assert!(matches!(message, Some(Ok(Message::Close(_)))), "{message:?}");
+}
+
+#[tokio::test]
+async fn after_a_refused_third_connection_the_old_one_is_closed_once_the_other_subscription_has_the_stream() {
+    let server = listen().await;
+    let (reports, report) = watch::channel(Arc::new(WriterReport::default()));
+    let context = StreamContext { report: Some(report), ..StreamContext::default() };
+    let mut feed = Feed::start_in(context, &server.url, &[("twinfeed.websocket.renew.match", "/notice")]);
+    let (mut old, _) = server.websocket().await;
+    feed.opened().await;
+    send_text(&mut old, r#"{"notice":1}"#).await;
+    server.answering("HTTP/1.1 429 Too Many Requests\r\nContent-Length: 0\r\n\r\n").await;
+    feed.last_error(|error| error.starts_with("cannot renew the subscription")).await;
+    send_text(&mut old, "1").await;
+    assert_eq!(texts(&feed.frames(1).await), ["1"], "nothing else has the stream yet");
+    reports.send_replace(Arc::new(WriterReport { redundant: true, ..WriterReport::default() }));
+    expect_close(&mut old).await;
+    assert!(feed.closed().await.contains("announced a disconnect"));
+    let _new = server.websocket().await;
+    feed.opened().await;
+    feed.stop().await;
+}
+
+#[tokio::test]
+async fn without_an_overlap_the_owner_closes_after_the_standby_has_reconnected_and_then_uses_the_announced_url() {
+    let home = listen().await;
+    let other = listen().await;
+    let owner = |standby_subscription, covered| {
+        let mut report = WriterReport { role: Role::Owner, standby: Some(2), covered, ..WriterReport::default() };
+        report.tally.set_standby_subscription(Some(SubscriptionId(standby_subscription)));
+        Arc::new(report)
+    };
+    let (reports, report) = watch::channel(owner(1, false));
+    let keys = [
+        ("twinfeed.websocket.renew.match", "/go"),
+        ("twinfeed.websocket.renew.url.field", "/go"),
+        ("twinfeed.websocket.renew.overlap", "false"),
+    ];
+    let mut feed = Feed::start_in(StreamContext { report: Some(report), ..StreamContext::default() }, &home.url, &keys);
+    let (mut old, _) = home.websocket().await;
+    feed.opened().await;
+    send_text(&mut old, &format!(r#"{{"go":"{}"}}"#, other.url)).await;
+    // A connection is renewed at an age of 2 s at the earliest.
+    tokio::time::sleep(std::time::Duration::from_millis(2_500)).await;
+    send_text(&mut old, "1").await;
+    assert_eq!(texts(&feed.frames(1).await), ["1"]);
+    reports.send_replace(owner(2, true));
+    // The other server accepts nothing yet, so an overlap could not end.
+    expect_close(&mut old).await;
+    feed.closed().await;
+    let _new = other.websocket().await;
+    feed.opened().await;
     feed.stop().await;
 }
 

@@ -42,7 +42,7 @@ async fn answers(tokens: &Listening, status: &str, body: &str) -> (String, Strin
     request
 }
 
-async fn issue_token(tokens: &Listening, token: &str, seconds: &str) -> (String, String) {
+pub(crate) async fn issue_token(tokens: &Listening, token: &str, seconds: &str) -> (String, String) {
     let body = format!(r#"{{"access_token":"{token}","token_type":"Bearer","expires_in":{seconds}}}"#);
     answers(tokens, "200 OK", &body).await
 }
@@ -221,4 +221,32 @@ async fn a_token_server_is_no_way_to_addresses_that_are_refused() {
     let (reason, ..) = feed.connect_failed().await;
     assert!(reason.contains("refused to connect to 127.0.0.1:") && reason.contains(": a loopback address"), "{reason}");
     feed.stop().await;
+}
+
+#[tokio::test]
+async fn a_connection_gets_a_new_token_unless_the_cached_one_outlives_its_planned_age() {
+    // With the wait for its turn, a connection may last 135 s.
+    let keys = [("twinfeed.websocket.age.max.ms", "75000")];
+    let run = async |lifetime_s: &str, expected: &str| {
+        let server = listen().await;
+        let tokens = listen().await;
+        let mut feed = Feed::start_with(oauth_subscription(&server, &tokens, &keys));
+        issue_token(&tokens, "first", lifetime_s).await;
+        let (tcp, _) = server.answering(GOOD_ANSWER).await;
+        feed.opened().await;
+        // A token counts as new for 2 s.
+        tokio::time::sleep(Duration::from_millis(2_100)).await;
+        drop(tcp);
+        let issuing = async {
+            issue_token(&tokens, "second", lifetime_s).await;
+            std::future::pending().await
+        };
+        let (_tcp, head) = tokio::select! {
+            answered = server.answering(GOOD_ANSWER) => answered,
+            never = issuing => never,
+        };
+        assert_eq!(authorization(&head), [expected], "{lifetime_s} s");
+        feed.stop().await;
+    };
+    tokio::join!(run("136", "Bearer second"), run("3600", "Bearer first"));
 }
