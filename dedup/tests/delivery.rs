@@ -215,3 +215,14 @@ fn a_replay_behind_a_long_backlog_is_recognised() {
     }
     assert_eq!((stream.written.len(), stream.gaps), (140_002, 0));
 }
+
+#[test]
+fn messages_without_a_cursor_are_written_after_a_few_seconds_with_a_gap() {
+    let mut stream = Stream::after_outage(10);
+    stream.announce(Side::Own, true);
+    for n in 0..80 {
+        stream.deliver(Side::Own, [format!(r#"{{"typo":{n}}}"#)]);
+        stream.wait(100);
+    }
+    assert_eq!((stream.written.len(), stream.gaps), (80, 1));
+}

@@ -17,6 +17,8 @@ const REPLAY_END_MS: u64 = 1_000;
 const PREAMBLE_FRAMES_MAX: usize = 8;
 /// How long a server may take to begin a replay.
 const REPLAY_START_MS_MAX: u64 = 60_000;
+/// The same for a server that already sends data without cursors. Its messages may have none at all.
+const REPLAY_START_AFTER_DATA_MS_MAX: u64 = 5_000;
 
 impl<P> Merge<P> {
     /// Continues a feed that replays from the last records of its topic. Every subscription must resume from them; one that
@@ -101,7 +103,9 @@ impl<P> Merge<P> {
         let Some((member, joining)) = self.members[side.index()].as_ref().zip(self.joining(side)) else { return false };
         // A standby's connection may be older than this owner, whose own connection is about to resume.
         let wait_ms = if side == Side::Standby { self.options.span_ms.max(REPLAY_END_MS) } else { REPLAY_END_MS };
-        let until_ms = joining.replay.new_since_ms.map_or(member.opened_ms + REPLAY_START_MS_MAX, |ms| ms + wait_ms);
+        let lacks_cursors = joining.replay.last.is_none() && joining.len() > PREAMBLE_FRAMES_MAX;
+        let start_ms_max = if lacks_cursors { REPLAY_START_AFTER_DATA_MS_MAX } else { REPLAY_START_MS_MAX };
+        let until_ms = joining.replay.new_since_ms.map_or(member.opened_ms + start_ms_max, |ms| ms + wait_ms);
         !self.history.is_empty() && member.live && self.now_ms < until_ms || self.has_ended_in_preamble(side)
     }
 
