@@ -370,6 +370,20 @@ fn a_stream_without_anything_to_lose_is_idle_and_neither_redundant_nor_at_risk()
 }
 
 #[test]
+fn a_warning_of_an_open_connection_is_a_note_and_a_problem_but_no_message() {
+    let warning = "rejected symbols: OLD";
+    for (nodes, expected) in
+        [(&[OWNER, STANDBY][..], warning.to_owned()), (&[STANDBY], format!("secondary at n2: {warning}"))]
+    {
+        let mut case = Case::new();
+        nodes.iter().for_each(|id| case.report(*id).subscription.last_error = format!("warning: {warning}"));
+        let condition = Condition::of(&case.snapshot, case.connector());
+        assert_eq!((condition.message(), condition.note()), (String::new(), expected.clone()));
+        assert_eq!(crate::health::problems(&case.snapshot, |_| true), [format!("trades: {expected}")]);
+    }
+}
+
+#[test]
 fn a_greeting_does_not_count_as_data() {
     let has_data = |change: fn(&mut WriterReport)| {
         let mut case = Case::new();
