@@ -1,4 +1,7 @@
 //! Reading, altering and resetting the offsets of a connector that runs as tasks. They are in Kafka, so any node can do it.
+//! `cursor` does the same for a WebSocket connector that resumes from a cursor.
+
+mod cursor;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -50,9 +53,14 @@ struct OffsetStore {
 }
 
 impl Admin {
-    /// Returns a connector's offsets. A WebSocket connector has none.
+    /// Returns a connector's offsets. A WebSocket connector has none, except for its cursor.
     pub(crate) async fn offsets(&self, caller: &Caller, name: &str) -> Result<Vec<ConnectorOffset>, Error> {
-        self.offsets_in(&self.read_connector(caller, name).await?, name).await
+        let snapshot = self.read_connector(caller, name).await?;
+        let connector = find_connector(&snapshot, name)?;
+        match cursor::spec_with_cursor(connector) {
+            Some(spec) => self.cursor_offsets(&snapshot, connector, &spec).await,
+            None => self.offsets_in(&snapshot, name).await,
+        }
     }
 
     pub(super) async fn offsets_in(
@@ -81,10 +89,14 @@ impl Admin {
         caller.access(name)?;
         caller.note_subject(Subject::connector(name));
         let snapshot = self.confirmed_snapshot().await?;
-        if find_connector(&snapshot, name)?.target != TargetState::Stopped {
+        let connector = find_connector(&snapshot, name)?;
+        if connector.target != TargetState::Stopped {
             let text =
                 format!("offsets can be changed only while the connector is stopped: wsctl connector stop {name}");
             return Err(Error::precondition("NOT_STOPPED", text));
+        }
+        if let Some(spec) = cursor::spec_with_cursor(connector) {
+            return self.alter_cursor(caller, connector, &spec, changes).await;
         }
         let none = || Error::precondition("NO_OFFSETS", format!("{name} reads a WebSocket feed, which has no offsets"));
         let store = self.offset_store(&snapshot, name)?.ok_or_else(none)?;

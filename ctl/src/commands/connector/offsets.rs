@@ -1,4 +1,5 @@
-//! `wsctl connector offsets NAME`: shows, alters or resets the offsets of a file or database connector.
+//! `wsctl connector offsets NAME`: shows, alters or resets the offsets of a file or database connector, or the cursor
+//! of a WebSocket connector.
 
 use std::path::{Path, PathBuf};
 
