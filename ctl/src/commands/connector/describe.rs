@@ -145,7 +145,12 @@ fn subscription(feed: &Subscription, now: SystemTime) -> String {
         Some(_) => format!("last message {} ago", age_of(feed.last_message.as_ref(), now)),
         None => "no message yet".to_owned(),
     };
-    let error = if feed.last_error.is_empty() { String::new() } else { format!(", last error: {}", feed.last_error) };
+    let error = match feed.last_error.as_str() {
+        "" => String::new(),
+        // A warning is about the present connection, and has a label of its own.
+        warning if warning.starts_with("warning: ") => format!(", {warning}"),
+        error => format!(", last error: {error}"),
+    };
     let node = or_dash(&feed.node);
     let reconnects = feed.reconnects;
     format!("{} at {node}: {state}, {last_message}, {reconnects} reconnects, {}{error}", feed.role, feed.url)
