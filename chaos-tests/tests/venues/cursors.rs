@@ -1,5 +1,8 @@
 //! A feed that replays loses nothing while no connection or no node is up.
 
+mod faulty_replays;
+mod replaying_server;
+
 use std::time::{Duration, UNIX_EPOCH};
 
 use twinfeed_chaos::harness::{Cluster, sleep_for, wait_for};
