@@ -39,8 +39,11 @@ const fn view(key: &Key) -> KeyDefinition {
 pub(crate) mod spec_keys {
     use super::{Importance, feed_keys::FEED_KEYS, rule_keys::RULE_KEYS, views};
     use crate::{
+        archive_keys::ARCHIVE_TABLE,
+        connection_keys::CONNECTION_TABLE,
         framework_keys::STREAM_TABLE,
         spec_keys::{CONDUKTOR_TABLE, TWINFEED_TABLE},
+        symbol_keys::SYMBOL_TABLE,
     };
 
     #[deprecated(note = "replaced by `twinfeed_config::Key`")]
@@ -106,10 +109,17 @@ pub(crate) mod spec_keys {
     pub const TWINFEED_KEYS: &[KeyDefinition] = &views::<{ TWINFEED_TABLE.len() }>(TWINFEED_TABLE);
     #[deprecated(note = "use the tables of `classes::WEBSOCKET_CLASS`")]
     pub const FRAMEWORK_KEYS: &[KeyDefinition] = &views::<{ STREAM_TABLE.len() }>(STREAM_TABLE);
+    /// The tables that were added after these views were deprecated. They have no public view of their own.
+    const LATER_KEYS: [&[KeyDefinition]; 3] = [
+        &views::<{ CONNECTION_TABLE.len() }>(CONNECTION_TABLE),
+        &views::<{ SYMBOL_TABLE.len() }>(SYMBOL_TABLE),
+        &views::<{ ARCHIVE_TABLE.len() }>(ARCHIVE_TABLE),
+    ];
 
     #[deprecated(note = "use `classes::all_keys`")]
     pub fn all() -> impl Iterator<Item = &'static KeyDefinition> {
-        CONNECTOR_KEYS.iter().chain(TWINFEED_KEYS).chain(FEED_KEYS).chain(RULE_KEYS).chain(FRAMEWORK_KEYS)
+        let tables = [CONNECTOR_KEYS, TWINFEED_KEYS, FEED_KEYS, RULE_KEYS];
+        tables.into_iter().chain(LATER_KEYS).chain([FRAMEWORK_KEYS]).flatten()
     }
 
     #[deprecated(note = "use `classes::find_key`")]
