@@ -107,6 +107,10 @@ impl ConfigReader<'_> {
     fn delimiter(&mut self) -> Option<Vec<u8>> {
         // The value is not trimmed: a .properties or JSON file turns the escape `\n` into the character itself.
         let text = self.config.get(keys::SPLIT_DELIMITER).filter(|text| !text.is_empty())?;
+        if text.starts_with('x') && text.len() == 3 && unescape(&format!("\\{text}")).is_some() {
+            let why = "It looks like an escape that has lost its backslash";
+            self.invalid(keys::SPLIT_DELIMITER, text, why, "double the backslash in a .properties file");
+        }
         let delimiter = unescape(text).filter(|bytes| bytes.len() <= DELIMITER_BYTES_MAX);
         if delimiter.is_none() {
             let why = format!(

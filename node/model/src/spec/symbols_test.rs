@@ -98,6 +98,7 @@ fn an_option_that_cannot_work_is_refused_with_its_key() {
         (format!("{skip}\n{ack}\n{carried}"), "websocket.subscription.reject.action", "what was skipped"),
         (format!("{carried}\n~websocket.renew.overlap=false"), "websocket.renew.overlap", "to carry over"),
         (r"~split.delimiter=\x1".into(), "split.delimiter", "no escapes but"),
+        ("~split.delimiter=x1e".into(), "split.delimiter", "lost its backslash"),
         ("~websocket.close.fatal.codes=4014-4010".into(), "websocket.close.fatal.codes", "from 1000 to 4999"),
         ("~cursor.field=/c\n~cursor.parameter=c\n~cursor.override=5".into(), "cursor.override", "Not a JSON object"),
         (
