@@ -104,9 +104,7 @@ impl<'a> Subscriber<'a> {
     pub(super) fn new(feed: &'a FeedSpec, options: &'a FeedOptions, subscribes: bool, now: Instant) -> Self {
         let rules = &options.symbols;
         let skips_rejected = options.connection.skips_rejected;
-        let limit = Duration::from_millis(rules.silence_ms);
-        let watched = rules.template.as_ref().filter(|_| !limit.is_zero());
-        let silence = watched.map(|it| SilenceWatch::new(limit, rules.names.len(), it.unsubscribe.is_some(), now));
+        let silence = SilenceWatch::new(rules, now);
         let tracks_symbols = rules.template.is_some() && (skips_rejected || silence.is_some());
         let unsent = 0..if subscribes { feed.subscription_messages.len() } else { 0 };
         Self {

@@ -161,10 +161,25 @@ fn a_silent_symbol_is_subscribed_again_in_its_turn_and_ever_less_often() {
     assert_eq!(run(&mut exchange, 30), "");
     exchange.turn.is_relied_on = false;
     assert_eq!(run(&mut exchange, 1), "-C +C");
-    // The waits are 60 s, 120 s and 240 s.
+    // The waits are 60 s, 120 s and 240 s, each with the owner's delay.
     assert_eq!(run(&mut exchange, 400), "-C +C -C +C");
     exchange.subscriber.delivered(br#"{"s":"C"}"#);
     assert_eq!((run(&mut exchange, 50), exchange.warning()), (String::new(), String::new()));
+}
+
+#[test]
+fn a_snapshot_is_not_requested_twice_within_the_span_of_the_merge() {
+    let keys = [("twinfeed.symbols", "A"), ("twinfeed.symbols.silence.ms", "1000")];
+    let parsed = parse(&[&SKIP[..], &SYMBOLS, &keys].concat());
+    let mut exchange = Exchange::new(&parsed);
+    let is_subscribed_in = |_: &u64| {
+        let has_subscribed = !exchange.run(1, accepting).expect("open").is_empty();
+        if has_subscribed {
+            exchange.subscriber.delivered(br#"{"s":"A","snapshot":[]}"#);
+        }
+        has_subscribed
+    };
+    assert_eq!((0..50).filter(is_subscribed_in).collect::<Vec<_>>(), [0, 20, 40]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::{
     feed_keys::SUBSCRIPTION_MESSAGES_MAX,
     message_match::Pointer,
     secret::Secret,
-    spec_keys::REDUNDANCY,
+    spec_keys::{DEDUP_SPAN_MS, REDUNDANCY},
     symbol_keys::{self as keys, SYMBOLS_MAX},
 };
 
@@ -34,6 +34,8 @@ pub struct SymbolRules {
     pub template: Option<SymbolTemplate>,
     /// The time after which a symbol without messages is subscribed again; 0: never.
     pub silence_ms: u64,
+    /// The shortest time between two subscriptions to a silent symbol on one connection.
+    pub resubscription_ms_min: u64,
 }
 
 impl SymbolRules {
@@ -74,7 +76,12 @@ impl ConfigReader<'_> {
     pub(super) fn symbol_rules(&mut self) -> SymbolRules {
         let names = self.symbol_names();
         let template = self.symbol_template(&names);
-        SymbolRules { names, field: self.pointer(keys::SYMBOL_FIELD), template, silence_ms: self.silence_ms() }
+        let silence_ms = self.silence_ms();
+        // Each subscription may yield the same snapshot. Within the span, the merge would take that for a stuck connection.
+        // Another reader is used, because the errors in that key are reported elsewhere.
+        let span_ms = if silence_ms > 0 { ConfigReader::new(self.config).unsigned(DEDUP_SPAN_MS) } else { 0 };
+        let field = self.pointer(keys::SYMBOL_FIELD);
+        SymbolRules { names, field, template, silence_ms, resubscription_ms_min: 2 * span_ms }
     }
 
     /// Returns the messages that subscribe to the symbols, which follow `earlier` other subscription messages.

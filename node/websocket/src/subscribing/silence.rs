@@ -4,7 +4,10 @@
 use std::{collections::VecDeque, mem, time::Duration};
 
 use tokio::time::Instant;
-use twinfeed_model::report::{Role, WriterReport};
+use twinfeed_model::{
+    report::{Role, WriterReport},
+    spec::SymbolRules,
+};
 use twinfeed_writer::Backoff;
 
 use crate::renewal::{goes_second, is_carried_by_other};
@@ -48,18 +51,20 @@ struct Activity {
     has_delivered: bool,
     silent_since: Instant,
     is_silent: bool,
-    /// When the symbol was last subscribed again during this silence, and the wait until the next attempt.
-    attempt: Option<(Instant, Duration)>,
+    subscribed_at: Instant,
+    /// The wait from `subscribed_at` until the next attempt; `None` before the first attempt of this silence.
+    attempt_wait: Option<Duration>,
 }
 
 impl Activity {
     fn since(now: Instant) -> Self {
-        Self { has_delivered: false, silent_since: now, is_silent: false, attempt: None }
+        Self { has_delivered: false, silent_since: now, is_silent: false, subscribed_at: now, attempt_wait: None }
     }
 }
 
 pub(super) struct SilenceWatch {
     limit: Duration,
+    resubscription_min: Duration,
     /// A symbol is unsubscribed before it is subscribed again.
     unsubscribes: bool,
     symbols: Vec<Activity>,
@@ -70,9 +75,17 @@ pub(super) struct SilenceWatch {
 }
 
 impl SilenceWatch {
-    pub(super) fn new(limit: Duration, symbols: usize, unsubscribes: bool, now: Instant) -> Self {
-        let symbols = vec![Activity::since(now); symbols];
-        Self { limit, unsubscribes, symbols, due: VecDeque::new(), unread: Duration::ZERO }
+    /// Returns `None` if the rules do not ask for a watch.
+    pub(super) fn new(rules: &SymbolRules, now: Instant) -> Option<Self> {
+        let template = rules.template.as_ref().filter(|_| rules.silence_ms > 0)?;
+        Some(Self {
+            limit: Duration::from_millis(rules.silence_ms),
+            resubscription_min: Duration::from_millis(rules.resubscription_ms_min),
+            unsubscribes: template.unsubscribe.is_some(),
+            symbols: vec![Activity::since(now); rules.names.len()],
+            due: VecDeque::new(),
+            unread: Duration::ZERO,
+        })
     }
 
     pub(super) fn delivered(&mut self, symbol: usize) {
@@ -87,18 +100,23 @@ impl SilenceWatch {
     /// Updates which symbols are silent and which are due. A symbol that `is_subscribed` denies is not silent.
     pub(super) fn review(&mut self, now: Instant, turn: Turn, is_subscribed: impl Fn(usize) -> bool) {
         let unread = mem::take(&mut self.unread);
-        let first_wait = self.limit + if turn.is_second { OWNER_DELAY } else { Duration::ZERO };
+        let delay = if turn.is_second { OWNER_DELAY } else { Duration::ZERO };
         let may_act = !(self.unsubscribes && turn.is_relied_on);
         self.due.clear();
         for (symbol, activity) in self.symbols.iter_mut().enumerate() {
-            if activity.has_delivered || turn.is_in_quiet_hours || !is_subscribed(symbol) {
+            if !is_subscribed(symbol) {
                 *activity = Activity::since(now);
+                continue;
+            }
+            if activity.has_delivered || turn.is_in_quiet_hours {
+                *activity = Activity { subscribed_at: activity.subscribed_at, ..Activity::since(now) };
                 continue;
             }
             activity.silent_since = now.min(activity.silent_since + unread);
             activity.is_silent = now >= activity.silent_since + self.limit;
-            let (since, wait) = activity.attempt.unwrap_or((activity.silent_since, first_wait));
-            if may_act && now >= since + wait {
+            let wait = activity.attempt_wait.unwrap_or_default().max(self.resubscription_min);
+            let due_at = (activity.silent_since + self.limit).max(activity.subscribed_at + wait) + delay;
+            if may_act && now >= due_at {
                 self.due.push_back(symbol);
             }
         }
@@ -112,8 +130,9 @@ impl SilenceWatch {
     pub(super) fn take_due(&mut self, now: Instant) -> Option<usize> {
         let symbol = self.due.pop_front()?;
         let backoff = Backoff::new(self.limit, ATTEMPT_INTERVAL_MAX.max(self.limit));
-        let attempt = &mut self.symbols[symbol].attempt;
-        *attempt = Some((now, attempt.map_or(backoff.first(), |(_, wait)| backoff.after(wait))));
+        let activity = &mut self.symbols[symbol];
+        activity.subscribed_at = now;
+        activity.attempt_wait = Some(activity.attempt_wait.map_or(backoff.first(), |wait| backoff.after(wait)));
         Some(symbol)
     }
 

@@ -68,6 +68,7 @@ async fn a_silent_symbol_is_named_and_subscribed_again_on_the_same_connection() 
         ("twinfeed.symbols", "BTC"),
         ("twinfeed.symbol.field", "/s"),
         ("twinfeed.symbols.silence.ms", "1000"),
+        ("twinfeed.dedup.span.ms", "100"),
         ("twinfeed.symbols.unsubscribe", "unsub {symbols_csv} {id}"),
     ];
     let mut feed = Feed::start(&server.url, &[&KEYS[..], &keys].concat());
