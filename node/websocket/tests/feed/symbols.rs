@@ -1,6 +1,6 @@
 //! Symbols that are subscribed from a template, and of which one is rejected or silent.
 
-use crate::kit::{Feed, Server, listen, receive_text, send_text, texts};
+use crate::kit::{DEADLINE, Feed, Server, listen, receive_text, send_text, texts};
 
 const KEYS: [(&str, &str); 6] = [
     ("twinfeed.symbols", "BTC,OLD,ETH"),
@@ -16,7 +16,9 @@ const ERROR: &str = r#"{"error":"unknown"}"#;
 /// Expects each message in turn, and answers it.
 async fn converse(socket: &mut Server, script: &[(&str, &str)]) {
     for (expected, answer) in script {
-        assert_eq!(receive_text(socket).await, *expected);
+        // Pings would keep `receive_text` waiting for ever.
+        let received = tokio::time::timeout(DEADLINE, receive_text(socket)).await.expect(expected);
+        assert_eq!(received, *expected);
         send_text(socket, answer).await;
     }
 }
