@@ -17,7 +17,7 @@ use tokio_tungstenite::tungstenite::{
     http::StatusCode,
 };
 
-/// Replays its whole history, whatever the cursor.
+/// Replays its whole history, whatever the cursor, and takes a few seconds to reach that cursor.
 pub(super) const EARLY: &str = "early";
 /// Gives every fifth event a cursor that is 100 too low.
 pub(super) const DISORDERED: &str = "disordered";
@@ -90,6 +90,9 @@ impl ReplayingServer {
                 let event = if path == ENVELOPE { format!(r#""data":[{{"n":{n}}}]"#) } else { format!(r#""n":{n}"#) };
                 if n >= live_from || path == EARLY || Some(c) >= cursor {
                     socket.send(Message::text(format!(r#"{{"c":{c},{event}}}"#))).ok()?;
+                }
+                if path == EARLY && n < HISTORY && n % 100 == 0 {
+                    thread::sleep(Duration::from_millis(100));
                 }
                 next = n + 1;
             }

@@ -38,7 +38,9 @@ fn time(text: &str) -> Result<SystemTime, String> {
         (Ok(timestamp), _) => Some(timestamp.into()),
         (_, Ok(ago)) => SystemTime::now().checked_sub(ago),
         _ => {
-            return Err("expected a time with its zone, such as 2026-01-05T14:00:00Z, or a duration, such as 90m".into());
+            return Err(
+                "expected a time with its zone, such as 2026-01-05T14:00:00Z, or a duration, such as 90m".into()
+            );
         }
     };
     time.filter(|time| *time >= SystemTime::UNIX_EPOCH).ok_or_else(|| "the time must not be before 1970".to_owned())
