@@ -8,7 +8,7 @@ use twinfeed_chaos::harness::binary;
 use crate::venues::{Config, Venues};
 
 /// The venues that must become redundant by the advice, or be reported as needing a login.
-const SUCCESSES_MIN: usize = 16;
+const SUCCESSES_MIN: usize = 24;
 
 #[test]
 #[ignore = "runs in `./dev test ci`"]

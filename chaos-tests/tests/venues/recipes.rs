@@ -4,14 +4,18 @@ use std::collections::BTreeSet;
 
 use twinfeed_chaos::harness::wait_for;
 
-use crate::venues::{RECIPES, STEP_MAX, Venues};
+use crate::venues::{RECIPES, RETIRED_RECIPES, STEP_MAX, Venues};
+
+/// The recipe that has no imitation, because `tests/servers` runs it against the real server.
+const NOT_IMITATED: &str = "nats.json";
 
 #[test]
 #[ignore = "runs in `./dev test ci`"]
 fn every_recipe_stays_exact_through_cut_connections_announced_disconnects_and_a_killed_owner() {
     let (mut cluster, venues) = Venues::start();
     let names: Vec<String> = venues.all.keys().cloned().collect();
-    let files = std::fs::read_dir(RECIPES).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+    let files = [RECIPES, RETIRED_RECIPES].into_iter().flat_map(|directory| std::fs::read_dir(directory).unwrap());
+    let files = files.map(|file| file.unwrap().file_name().into_string().unwrap()).filter(|file| file != NOT_IMITATED);
     assert_eq!(files.collect::<BTreeSet<_>>(), names.iter().map(|name| format!("{name}.json")).collect());
     names.iter().for_each(|name| venues.create(name, venues.recipe(name)));
     each(&venues, |name| {

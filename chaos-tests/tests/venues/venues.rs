@@ -17,6 +17,8 @@ use twinfeed_chaos::{
 
 const SERVERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/venues/servers");
 pub(crate) const RECIPES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/examples/feeds");
+/// The recipes of venues that have closed. Their imitations still test traits that no other one has.
+pub(crate) const RETIRED_RECIPES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/venues/retired");
 pub(crate) const STEP_MAX: Duration = Duration::from_secs(90);
 const POLL: Duration = Duration::from_millis(200);
 
@@ -31,6 +33,8 @@ pub(crate) struct Venue {
     /// The path and the messages that a new user would try.
     pub(crate) probe: Value,
     pub(crate) needs_login: bool,
+    /// Event `n` belongs to the channel `n % channels`. Only the events of one channel have an order.
+    channels: i64,
 }
 
 #[derive(Deserialize)]
@@ -49,6 +53,8 @@ pub(crate) struct VenueState {
     pub(crate) announced: bool,
     #[serde(default)]
     found: Vec<Vec<i64>>,
+    #[serde(default)]
+    faults: Vec<String>,
 }
 
 pub(crate) struct Venues {
@@ -93,7 +99,8 @@ impl Venues {
 
     /// Returns a recipe with the imitation in place of every host.
     pub(crate) fn recipe(&self, name: &str) -> Config {
-        let recipe: Value = serde_json::from_slice(&std::fs::read(format!("{RECIPES}/{name}.json")).unwrap()).unwrap();
+        let read = |directory| std::fs::read(format!("{directory}/{name}.json"));
+        let recipe: Value = serde_json::from_slice(&read(RECIPES).or_else(|_| read(RETIRED_RECIPES)).unwrap()).unwrap();
         let mut config: Config = serde_json::from_value(recipe["config"].clone()).unwrap();
         for (_, url) in config.iter_mut().filter(|(key, _)| key.ends_with(".url")) {
             if let Some((scheme, rest)) = url.split_once("s://") {
@@ -161,10 +168,9 @@ impl Venues {
             read.iter().flat_map(|it| &it.1).collect::<std::collections::BTreeSet<_>>().len() as i64 >= events
         };
         // A missing event is reported by the caller.
-        let _ = wait_for("the last event", Duration::from_secs(10), || {
+        let _ = wait_for("the last event", STEP_MAX, || {
             let stored = records(Broker::shared().bootstrap(), &self.topic(name)).ok()?;
-            let hex = |record: &StoredRecord| record.value.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-            let found = self.post(name, "events", &Value::from_iter(stored.iter().map(hex)).to_string()).found;
+            let found = self.post(name, "events", &hex_list(&stored)).found;
             read = stored.into_iter().zip(found).collect();
             is_complete(&read).then_some(())
         });
@@ -174,15 +180,20 @@ impl Venues {
     /// Returns what is wrong with a finished stream: events that are not there once and in order, gaps, and broken rules.
     pub(crate) fn faults(&self, name: &str) -> Vec<String> {
         let (events, records) = self.finish(name);
-        let mut found: Vec<i64> = records.into_iter().flat_map(|(_, events)| events).collect();
+        let (records, found): (Vec<StoredRecord>, Vec<Vec<i64>>) = records.into_iter().unzip();
+        let (mut found, mut expected) = (found.concat(), Vec::from_iter(0..events));
         if name == DISTRIBUTED {
             found.sort_unstable();
         }
-        let wrong = (0..events.max(found.len() as i64)).find(|n| found.get(*n as usize) != Some(n));
-        let near = |n: i64| &found[(n as usize).min(found.len())..found.len().min(n as usize + 5)];
+        for list in [&mut found, &mut expected] {
+            list.sort_by_key(|n| n % self.all[name].channels);
+        }
+        let wrong = (0..expected.len().max(found.len())).find(|n| found.get(*n) != expected.get(*n));
+        let near = |n: usize| &found[n.min(found.len())..found.len().min(n + 5)];
         let mut faults =
             Vec::from_iter(wrong.map(|n| format!("of {events} events, the topic has {:?} from position {n}", near(n))));
         faults.extend(self.events(name, "gap").into_iter().chain(self.control(name, "state").refusals));
+        faults.extend(self.post(name, "faults", &hex_list(&records)).faults);
         faults.into_iter().map(|fault| format!("{name}: {fault}")).collect()
     }
 
@@ -199,4 +210,10 @@ impl Venues {
         let status = self.admin.connector(name).ok().and_then(|connector| connector.status).unwrap_or_default();
         format!("{}\n{}", status.message, self.events(name, "").join("\n"))
     }
+}
+
+/// Returns the records' values as a JSON list of hexadecimal strings.
+fn hex_list(records: &[StoredRecord]) -> String {
+    let hex = |record: &StoredRecord| record.value.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    Value::from_iter(records.iter().map(hex)).to_string()
 }

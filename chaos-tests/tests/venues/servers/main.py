@@ -16,7 +16,8 @@ async def main():
     for venue in venues:
         await venue.listen()
     secrets = {name: value for venue in venues for name, value in venue.secrets.items()}
-    described = {venue.name: {"port": venue.port, "probe": venue.probe, "needs_login": venue.needs_login} for venue in venues}
+    traits = ("port", "probe", "needs_login", "channels")
+    described = {venue.name: {trait: getattr(venue, trait) for trait in traits} for venue in venues}
     print(json.dumps({"venues": described, "secrets": secrets}), flush=True)
     await asyncio.to_thread(sys.stdin.read)
 

@@ -120,39 +120,49 @@ class Alpaca(PathVenue):
 
 
 class Ethereum(PathVenue):
-    """Block headers, each with the id of the connection's subscription. An event's id is its block number, in hexadecimal."""
+    """A contract's logs, each with the id of the connection's subscription. An event's id is its data, in hexadecimal."""
 
     name = "ethereum"
     key = "00112233445566aabbccddeeff001122"
     secrets = {"TWINFEED_SECRET_ETHEREUM_KEY": key}
-    probe = {"path": f"/ws/v3/{key}", "messages": ['{"jsonrpc":"2.0","id":1,"method":"eth_subscribe","params":["newHeads"]}']}
+    address = "0xa0b86991c6218b36c1d19d4a2e9eb0ce3606eb48"
+    wanted = ["logs", {"address": address}]
+    probe = {"path": f"/ws/v3/{key}", "messages": [compact({"jsonrpc": "2.0", "id": 1, "method": "eth_subscribe", "params": wanted})]}
 
     async def admit(self, request):
         if request.path != f"/ws/v3/{self.key}":
             raise self.refuse_request("wrong API key or path", web.HTTPUnauthorized(text="invalid project id"))
 
-    def header(self, n):
-        return {
-            "parentHash": hash_of("block", n - 1),
-            "miner": hash_of("miner", n % 5, digits=40),
-            "stateRoot": hash_of("state", n),
-            "difficulty": "0x0",
-            "number": hex(FIRST_ID + n),
-            "gasLimit": hex(30_000_000),
-            "gasUsed": hex(21_000 * (1 + n % 700)),
-            "timestamp": hex(int(self.times[n])),
-            "hash": hash_of("block", n),
-        }
+    def routes(self):
+        return [web.post(f"/v3/{self.key}", self.get_logs)]
+
+    async def get_logs(self, request):
+        call = await request.json() if request.content_type == "application/json" else None
+        wanted = (member(call, "params") or [None])[0]
+        first = str(member(wanted, "fromBlock"))
+        if member(call, "method") != "eth_getLogs" or member(wanted, "address") != self.address or not first.startswith("0x"):
+            raise self.refuse_request(f"invalid call {call}", web.HTTPBadRequest())
+        logs = [self.log(n) for n in range(self.events) if self.block(n) >= int(first, 16)]
+        return web.json_response({"jsonrpc": "2.0", "id": call["id"], "result": logs}, dumps=compact)
+
+    @staticmethod
+    def block(n):
+        return 21_000_000 + n // 3
+
+    def log(self, n):
+        event = {"address": self.address, "topics": [hash_of("Transfer")], "data": f"0x{FIRST_ID + n:064x}"}
+        place = {"blockNumber": hex(self.block(n)), "blockHash": hash_of("block", self.block(n)), "logIndex": hex(n % 3)}
+        return event | place | {"transactionHash": hash_of("transaction", n), "transactionIndex": hex(n % 3), "removed": False}
 
     def events_in(self, record):
-        number = member(parsed(record), "params", "result", "number")
-        return [int(number, 16) - FIRST_ID] if number else []
+        data = member(parsed(record), "params", "result", "data")
+        return [int(data, 16) - FIRST_ID] if data else []
 
     async def subscribe(self, connection, request):
         subscription = "0x" + uuid.uuid4().hex
 
         async def deliver(n):
-            params = {"subscription": subscription, "result": self.header(n)}
+            params = {"subscription": subscription, "result": self.log(n)}
             await connection.send({"jsonrpc": "2.0", "method": "eth_subscription", "params": params})
 
         await connection.send({"jsonrpc": "2.0", "id": request["id"], "result": subscription})
@@ -168,6 +178,6 @@ class Ethereum(PathVenue):
                 return await refuse(message, -32600, "invalid request")
             if message.get("method") != "eth_subscribe":
                 return await refuse(message, -32601, "method not found")
-            if message.get("params") != ["newHeads"]:
+            if message.get("params") != self.wanted:
                 return await refuse(message, -32602, "invalid params")
             await self.subscribe(connection, message)

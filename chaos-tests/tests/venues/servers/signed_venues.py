@@ -1,8 +1,9 @@
-"""Venues whose clients sign a WebSocket message: OKX, Bybit, Coinbase Exchange and Coinbase Advanced Trade."""
+"""Venues whose clients sign a WebSocket message: OKX, Bybit, Coinbase Exchange, Coinbase Advanced Trade and Kraken Futures."""
 
 import asyncio
 import base64
 import datetime
+import hashlib
 import hmac
 import itertools
 import time
@@ -302,3 +303,35 @@ class CoinbaseAdvanced(Venue):
     def order(self, order_id, created):
         order = {"order_id": order_id, "product_id": "BTC-USD", "order_side": "BUY", "order_type": "Limit", "status": "OPEN"}
         return order | {"cumulative_quantity": "0", "leaves_quantity": "0.01", "creation_time": iso(created)}
+
+
+class KrakenFutures(Venue):
+    """The `fills` feed. The client asks for a challenge, and signs it in its subscription."""
+
+    name = "kraken-futures"
+    key, secret = "kraken-futures-api-key", bytes(range(170, 234))
+    secrets = {"TWINFEED_SECRET_KRAKEN_FUTURES_KEY": key, "TWINFEED_SECRET_KRAKEN_FUTURES_SECRET": base64.b64encode(secret).decode()}
+    probe = {"path": "/ws/v1", "messages": ['{"event":"subscribe","feed":"fills"}']}
+    needs_login = True
+
+    async def serve(self, connection):
+        challenge = f"challenge-{connection.number:x}"
+        signature = sign(self.secret, hashlib.sha256(challenge.encode()).digest(), "sha512")
+        login = {"feed": "fills", "api_key": self.key, "original_challenge": challenge, "signed_challenge": signature}
+        numbers = itertools.count(1)
+
+        def fills(feed, fill_id, at):
+            fill = {"instrument": "PF_XBTUSD", "time": millis(at), "price": 60000.5, "seq": next(numbers), "buy": True, "qty": 0.01}
+            return connection.send({"feed": feed, "account": "example", "fills": [fill | {"fill_id": fill_id}]})
+
+        await connection.send({"event": "info", "version": 1})
+        async for message in connection.messages():
+            if message == {"event": "challenge", "api_key": self.key}:
+                await connection.send({"event": "challenge", "message": challenge})
+            elif message == {"event": "subscribe", **login}:
+                await connection.send({"event": "subscribed", **login})
+                await fills("fills_snapshot", "fill-old", 1_700_000_000)
+                connection.subscribe(lambda n: fills("fills", f"fill-{FIRST_ID + n}", self.times[n]))
+            else:
+                error = {"event": "alert", "message": "Failed to subscribe to authenticated feed"}
+                return await connection.refuse("invalid request or signature", error)

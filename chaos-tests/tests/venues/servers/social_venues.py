@@ -25,21 +25,31 @@ def iso(seconds=None):
 
 
 class Jetstream(Venue):
-    """Replays its history from a cursor in microseconds, and compresses with a zstd dictionary on request."""
+    """Jetstream 2. It replays its history from an event's number, and compresses with a zstd dictionary on request.
+
+    It also takes a time in microseconds as the cursor, but then replays from the start of its newest file.
+    """
 
     name = "jetstream"
     probe = {"path": "/subscribe?wantedCollections=app.bsky.feed.post", "messages": []}
+    FIRST_CURSOR, FIRST_TIME_CURSOR, EVENTS_PER_FILE = 40_000, 10**15, 500
 
     def __init__(self):
         super().__init__()
         self.dictionary = zstandard.train_dictionary(2048, [compact(self.post(n, 1.7e9 + n / 7)).encode() for n in range(500)])
         self.compressor = zstandard.ZstdCompressor(dict_data=self.dictionary)
 
-    @staticmethod
-    def post(n, seconds):
+    def post(self, n, seconds):
         record = {"$type": "app.bsky.feed.post", "createdAt": iso(seconds), "langs": ["en"], "text": f"post {FIRST_ID + n}"}
         commit = {"rev": f"3l{n:011x}", "operation": "create", "collection": record["$type"], "rkey": f"3k{n:011x}", "record": record}
-        return {"did": f"did:plc:author{n % 7}", "time_us": int(seconds * 1e6), "kind": "commit", "commit": commit}
+        position = {"time_us": int(seconds * 1e6), "cursor": self.FIRST_CURSOR + n}
+        return {"did": f"did:plc:author{n % 7}", **position, "kind": "commit", "commit": commit}
+
+    def first_replayed(self, cursor):
+        if cursor < self.FIRST_TIME_CURSOR:
+            return min(max(cursor - self.FIRST_CURSOR, 0), self.events)
+        n = bisect.bisect_left(self.times, cursor, key=lambda at: int(at * 1e6))
+        return n - n % self.EVENTS_PER_FILE
 
     def routes(self):
         async def dictionary(request):
@@ -58,7 +68,7 @@ class Jetstream(Venue):
         query = connection.request.query
         is_compressed = query.get("compress") == "true" or "zstd" in connection.request.headers.get("Socket-Encoding", "")
         is_wanted = {"app.bsky.feed.post", "app.bsky.feed.*", "app.bsky.*"} & set(query.getall("wantedCollections", ["app.bsky.*"]))
-        first = bisect.bisect_left(self.times, int(query["cursor"]), key=lambda at: int(at * 1e6)) if query.get("cursor") else None
+        first = self.first_replayed(int(query["cursor"])) if query.get("cursor") else None
 
         async def deliver(n):
             text = compact(self.post(n, self.times[n]))
@@ -72,7 +82,7 @@ class Jetstream(Venue):
 
 
 class Discord(Venue):
-    """Numbers the messages of each connection, requires heartbeats, and limits the rate of logins."""
+    """Numbers the messages of each connection, requires heartbeats with the last number, and limits the rate of logins."""
 
     name = "discord"
     secrets = {"TWINFEED_SECRET_DISCORD_TOKEN": "discord-bot-token"}
@@ -92,13 +102,16 @@ class Discord(Venue):
             return await connection.refuse("wrong version or encoding", code=4012)
         await connection.send(self.control_message(10, {"heartbeat_interval": int(self.heartbeat_seconds * 1000)}))
         connection.heartbeat_due = time.monotonic() + self.heartbeat_seconds + 5
+        # The number of the last message, and the lowest number with which a heartbeat counts.
+        connection.sequence, connection.sequence_due = 0, 0
         connection.start(self.watch_heartbeats(connection))
         async for message in connection.messages():
             if not isinstance(message, dict) or not {"op", "d"} <= message.keys():
                 return await connection.refuse("a payload lacks op or d", code=4002)
             op, data = message["op"], message["d"]
             if op == 1 and isinstance(data, int | None):
-                connection.heartbeat_due = time.monotonic() + self.heartbeat_seconds + 5
+                if connection.sequence_due <= (data or 0) <= connection.sequence:
+                    connection.heartbeat_due = time.monotonic() + self.heartbeat_seconds + 5
                 await connection.send(self.control_message(11))
             elif op == 2 and isinstance(data, dict):
                 await self.identify(connection, data)
@@ -108,11 +121,11 @@ class Discord(Venue):
     async def watch_heartbeats(self, connection):
         while time.monotonic() < connection.heartbeat_due:
             await asyncio.sleep(0.5)
-        await connection.refuse("a heartbeat is overdue", code=4009)
+        await connection.refuse("a heartbeat with the last sequence number is overdue", code=4009)
 
     async def request_heartbeat(self, connection):
         await asyncio.sleep(1)
-        connection.heartbeat_due = time.monotonic() + 5
+        connection.heartbeat_due, connection.sequence_due = time.monotonic() + 5, connection.sequence
         await connection.send(self.control_message(1))
 
     async def identify(self, connection, data):
@@ -128,10 +141,10 @@ class Discord(Venue):
         if time.monotonic() < self.identified_at + self.identify_seconds:
             return await connection.send(self.control_message(9, False))
         self.identified_at = time.monotonic()
-        sequence = itertools.count(1)
 
         async def dispatch(kind, event):
-            await connection.send({"t": kind, "s": next(sequence), "op": 0, "d": event})
+            connection.sequence += 1
+            await connection.send({"t": kind, "s": connection.sequence, "op": 0, "d": event})
 
         async def deliver(n):
             place = {"id": str(FIRST_ID + n), "channel_id": "2002", "guild_id": "1001", "type": 0}

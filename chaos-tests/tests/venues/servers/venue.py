@@ -91,6 +91,8 @@ class Venue:
     # Whether the server accepts permessage-deflate.
     compresses = False
     events_per_second = 20
+    # Event n belongs to channel n % channels. Only the events of one channel have an order.
+    channels = 1
 
     def __init__(self):
         self.port = 0
@@ -123,6 +125,10 @@ class Venue:
     def events_in(self, record):
         """Returns the numbers of the live events in a record's value."""
         return list(dict.fromkeys(int(found) - FIRST_ID for found in EVENT_ID.findall(record)))
+
+    def faults_in(self, records):
+        """Returns what is wrong with a topic's records, apart from missing or repeated events."""
+        return []
 
     def refuse_request(self, why, error):
         """Notes a broken rule, and returns the HTTP error to raise."""
@@ -180,6 +186,8 @@ class Venue:
             answer["announced"] = all([await self.announce(connection) for connection in self.subscribed()])
         elif command == "events":
             answer["found"] = [self.events_in(bytes.fromhex(record)) for record in await request.json()]
+        elif command == "faults":
+            answer["faults"] = self.faults_in([bytes.fromhex(record) for record in await request.json()])
         subscribed = [connection.number for connection in self.subscribed()]
         state = {"events": self.events, "opened": self.opened, "subscribed": subscribed, "refusals": self.refusals}
         return web.json_response(state | answer)
