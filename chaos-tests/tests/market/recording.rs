@@ -71,7 +71,7 @@ impl Recording {
             ("twinfeed.symbols.per.message", size.per_message().to_string()),
             ("twinfeed.snapshot.requests.per.minute", size.requests_per_minute.to_string()),
             ("twinfeed.backfill.requests.per.minute", size.requests_per_minute.to_string()),
-            ("websocket.reconnect.interval.ms", "200".to_owned()),
+            ("twinfeed.backfill.margin.ms", size.margin_ms.to_string()),
         ];
         keys.extend(own.iter().map(|(key, value)| (*key, value.as_str())));
         let text: String = keys.iter().map(|(key, value)| format!("{key}={value}\n")).collect();
@@ -82,6 +82,12 @@ impl Recording {
             Self { size, cluster, venue, topic: Topic::new(&topic), usage, symbols, delisted, gaps, kills: 0 };
         println!("{size:?}");
         recording.apply();
+        let (code, printed) =
+            recording.cluster.wsctl("n1", None, "connector set market-1 twinfeed.market.symbols.file=f").unwrap();
+        assert!(
+            code == 5 && printed.contains("Unknown configuration twinfeed.market."),
+            "a node accepted it: {printed}"
+        );
         recording
     }
 

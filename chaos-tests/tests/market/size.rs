@@ -17,6 +17,8 @@ pub(crate) struct Size {
     pub(crate) page_size: usize,
     /// Each connector's rate of requests, for snapshots and for the archive.
     pub(crate) requests_per_minute: usize,
+    /// The time by which a fill reaches beyond its gap, and therefore waits.
+    pub(crate) margin_ms: usize,
 }
 
 impl Size {
@@ -29,6 +31,7 @@ impl Size {
         changes: 2,
         page_size: 10,
         requests_per_minute: 3_000,
+        margin_ms: 300,
     };
 
     pub(crate) fn from_environment() -> Self {
@@ -46,6 +49,7 @@ impl Size {
             changes: 2 + seconds / 300,
             page_size: variable("PAGE_SIZE", 5),
             requests_per_minute: variable("REQUESTS_PER_MINUTE", 600),
+            margin_ms: 2_000,
         }
     }
 
