@@ -26,7 +26,7 @@ use self::{
 };
 use crate::{definitions::Definition, error::Error, output::Output};
 
-/// The largest venues describe their symbols in about 20 MB of JSON.
+/// A venue may describe each of some thousand symbols in several kilobytes of JSON.
 const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// A tenth of what a cluster can hold. More than this is probably a mistake in the number of symbols per connection.
 const CONNECTORS_MAX: usize = 1_000;

@@ -29,7 +29,7 @@ impl Size {
         length: Duration::ZERO,
         outage: Duration::from_secs(1),
         changes: 2,
-        page_size: 10,
+        page_size: 4,
         requests_per_minute: 3_000,
         margin_ms: 300,
     };

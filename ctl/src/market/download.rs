@@ -6,7 +6,7 @@ use http::{Request, Uri, header};
 use http_body_util::{BodyExt as _, Empty, LengthLimitError, Limited};
 use hyper::{body::Bytes, client::conn::http1};
 use tower::Service as _;
-use twinfeed_wire::{Credentials, Dialer, ExpectedPeer, Protection, TlsFiles};
+use twinfeed_wire::{Credentials, Dialer, Error as WireError, ExpectedPeer, Protection, TlsFiles};
 
 use crate::error::root_cause;
 
@@ -33,7 +33,11 @@ async fn exchange(url: &Uri, bytes_max: usize) -> Result<Vec<u8>, String> {
         _ => Protection::Off,
     };
     let mut connector = Dialer::new(protection, ExpectedPeer::Host).for_http1().connector();
-    let stream = connector.call(url.clone()).await.map_err(|error| root_cause(&*error))?;
+    let stream = connector.call(url.clone()).await.map_err(|error| match error.downcast_ref::<WireError>() {
+        // Its own text advises a setting that only applies to the connection to the cluster.
+        Some(error) if error.is_unknown_ca() => "the server's certificate is not signed by a public CA".to_owned(),
+        _ => root_cause(&*error),
+    })?;
     let (mut sender, connection) = http1::handshake(stream).await.map_err(|error| root_cause(&error))?;
     let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
     let request = Request::get(format!("{}{query}", url.path()))

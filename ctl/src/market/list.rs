@@ -11,7 +11,7 @@ use super::{
     some_of,
 };
 
-/// Ten times the largest crypto venue's list, including its options.
+/// This fills 500 connectors of 200 symbols. A longer list is probably the wrong file.
 const SYMBOLS_MAX: usize = 100_000;
 /// Long enough for the 78-digit identifiers of prediction markets.
 const SYMBOL_BYTES_MAX: usize = 128;
@@ -19,7 +19,7 @@ const SYMBOL_BYTES_MAX: usize = 128;
 const HEADINGS: [&str; 6] = ["symbol", "symbols", "ticker", "tickers", "instrument", "instruments"];
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
 /// Characters that show that the text is markup, a template or a table.
-const NOT_IN_A_SYMBOL: [char; 9] = [',', ';', '"', '\\', '<', '>', '{', '}', '\u{fffd}'];
+const NOT_IN_A_SYMBOL: [char; 10] = [',', ';', '"', '`', '\\', '<', '>', '{', '}', '\u{fffd}'];
 
 /// Where the symbols are in a JSON document.
 #[derive(Debug, Default)]

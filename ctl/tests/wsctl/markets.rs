@@ -150,6 +150,7 @@ fn an_unusable_list_or_key_changes_nothing() {
         ("[]", "", "the list is empty"),
         ("A,TRADING\nB,TRADING\n", "", "line 1 has 2 columns"),
         ("My symbols\nA\n", "", "line 1: \"My symbols\" contains a space"),
+        ("```csv\nA\n```\n", "", "is not a symbol"),
         ("<html>\n", "", "is not a symbol"),
         ("[\"${env:HOME}\"]", "", "is not a symbol"),
         (&JSON[..60], SELECTION, "the JSON is truncated"),
