@@ -78,7 +78,7 @@ class BinanceBook(Book):
     name = "binance-book"
     paths = ("/stream",)
     depth_path = "/api/v3/depth"
-    probe = {"path": "/stream", "messages": ['{"method":"SUBSCRIBE","params":["btcusdt@depth@100ms"],"id":1}']}
+    probe = {"path": "/stream", "messages": ['{"method":"SUBSCRIBE","params":["btcusdt@depth@100ms","ethusdt@depth@100ms"],"id":1}']}
 
     def routes(self):
         return [web.get(self.depth_path, self.depth)]
@@ -191,7 +191,7 @@ class CoinbaseBook(Book):
     name = "coinbase-book"
     symbols = ("BTC-USD", "ETH-USD")
     paths = ("/",)
-    probe = {"path": "/", "messages": ['{"type":"subscribe","product_ids":["BTC-USD"],"channels":["level2_batch"]}']}
+    probe = {"path": "/", "messages": ['{"type":"subscribe","product_ids":["BTC-USD","ETH-USD"],"channels":["level2_batch"]}']}
 
     def snapshot(self, symbol, n):
         return {"type": "snapshot", "product_id": symbol, "asks": [], "bids": self.levels(n)}
@@ -216,7 +216,7 @@ class KrakenBook(Book):
     name = "kraken-book"
     symbols = ("BTC/USD", "ETH/USD")
     paths = ("/v2",)
-    probe = {"path": "/v2", "messages": ['{"method":"subscribe","params":{"channel":"book","symbol":["BTC/USD"]}}']}
+    probe = {"path": "/v2", "messages": ['{"method":"subscribe","params":{"channel":"book","symbol":["BTC/USD","ETH/USD"]}}']}
 
     def update(self, symbol, n):
         bids = [{"price": float(price), "qty": int(size)} for price, size in self.levels(n)]
@@ -248,7 +248,8 @@ class OkxBook(Book):
     name = "okx-book"
     symbols = ("BTC-USDT", "ETH-USDT")
     paths = ("/ws/v5/public",)
-    probe = {"path": "/ws/v5/public", "messages": ['{"op":"subscribe","args":[{"channel":"books","instId":"BTC-USDT"}]}']}
+    books = [{"channel": "books", "instId": symbol} for symbol in symbols]
+    probe = {"path": "/ws/v5/public", "messages": [compact({"op": "subscribe", "args": books})]}
 
     def update(self, symbol, n):
         book = {"asks": [], "bids": [[*level, "0", "1"] for level in self.levels(n)], "ts": str(milliseconds(self.time_of(n)))}
@@ -261,13 +262,13 @@ class OkxBook(Book):
         return message
 
     async def serve(self, connection):
-        pings, known = PingDeadline(connection, 30), [{"channel": "books", "instId": symbol} for symbol in self.symbols]
+        pings = PingDeadline(connection, 30)
         async for message in connection.messages():
             arguments = member(message, "args") or [None]
             if message == "ping":
                 pings.extend()
                 await connection.send("pong")
-            elif member(message, "op") != "subscribe" or any(argument not in known for argument in arguments):
+            elif member(message, "op") != "subscribe" or any(argument not in self.books for argument in arguments):
                 return await connection.refuse(f"invalid request {message}", {"event": "error", "code": "60012", "msg": "Invalid request"})
             else:
                 for argument in arguments:
@@ -285,7 +286,7 @@ class BybitBook(Book):
 
     name = "bybit-book"
     paths = ("/v5/public/linear",)
-    probe = {"path": "/v5/public/linear", "messages": ['{"op":"subscribe","args":["orderbook.50.BTCUSDT"]}']}
+    probe = {"path": "/v5/public/linear", "messages": ['{"op":"subscribe","args":["orderbook.50.BTCUSDT","orderbook.50.ETHUSDT"]}']}
 
     def update(self, symbol, n):
         book = {"s": symbol, "b": self.levels(n), "a": [], "u": 10 + n // self.channels, "seq": self.number(n)}
