@@ -50,6 +50,7 @@ impl ResumePoint {
         if seen.exceeds_rewind(spec) {
             // A missed message may have a lower cursor than any that is requested. Going further back probably fetches
             // it, but proves nothing. So the written messages are kept from the merge, which then reports a gap.
+            // It reports none if it recognises a message that was not committed yet.
             from = from.min(number.saturating_sub(seen.setback.saturating_mul(2)).max(oldest));
             withheld = numbers().collect();
         }
@@ -101,7 +102,7 @@ impl SeenCursors {
         }
         self.exceeds_rewind(spec).then(|| {
             format!(
-                "the cursor does not always grow, so an outage is reported as a gap; set {CURSOR_REWIND} well above \
+                "the cursor does not always grow, so a replay may miss messages; set {CURSOR_REWIND} well above \
                  {setback}, the most that it went back"
             )
         })

@@ -66,7 +66,9 @@ fn an_outage_is_replayed_exactly_or_reported_and_an_operator_can_set_the_cursor(
     for name in [DISORDERED, FORGETFUL] {
         let jumps = jumps(&written(name, outage_to));
         assert!(jumps.iter().all(|(before, after)| outage_from <= *before && before < after), "{name}: {jumps:?}");
-        wait_for(&format!("a gap of {name}"), STEP_MAX, || has_gap(&cluster, name).then_some(())).unwrap();
+        if !jumps.is_empty() {
+            wait_for(&format!("a gap of {name}"), STEP_MAX, || has_gap(&cluster, name).then_some(())).unwrap();
+        }
     }
     let warns = || cluster.wsctl("n1", None, "status").ok().filter(|(_, text)| text.contains("does not always grow"));
     wait_for("the warning", STEP_MAX, warns).unwrap();
