@@ -27,8 +27,10 @@ const WITHOUT_MARKS_MS: u64 = 1_000;
 /// Requests that are late by up to this time, which is one tick, are made up for.
 const LATE_MS_MAX: u64 = 50;
 const RETRY: Backoff = Backoff::from_millis(1_000, 300_000);
-/// If none of this many messages is an update, the configured fields are probably wrong.
+/// If none of this many messages is an update, the configured fields may be wrong, and then a book would be written at
+/// any place. So none is requested until an update arrives, and after this time that is reported.
 const UNRECOGNISED_MAX: u64 = 20;
+const UNRECOGNISED_REPORT_MS: u64 = 30_000;
 
 /// The stream's writer.
 pub(super) trait BookSink {
@@ -60,6 +62,8 @@ pub(super) struct Books {
     connection: Connection,
     /// The number of messages so far, or `None` once one of them was an update.
     unrecognised: Option<u64>,
+    /// When to report that no update has been recognised.
+    unrecognised_report_ms: Option<u64>,
     failures: Vec<String>,
 }
 
@@ -130,6 +134,7 @@ impl Books {
             next_request_ms: 0,
             connection: Connection::default(),
             unrecognised: Some(0),
+            unrecognised_report_ms: None,
             failures: Vec::new(),
         };
         books.configure(Arc::clone(&books.spec), names);
@@ -145,6 +150,7 @@ impl Books {
     pub(super) fn configure(&mut self, spec: Arc<BookSpec>, names: &[String]) {
         if *std::mem::replace(&mut self.spec, spec) != *self.spec {
             self.unrecognised = Some(0);
+            self.unrecognised_report_ms = None;
             self.want_all();
         }
         let names: HashMap<String, &String> = names.iter().map(|name| (name.to_lowercase(), name)).collect();
@@ -245,6 +251,16 @@ impl Books {
 
     /// Returns the hold and the symbol of a book that is to be requested now. The symbol is held from now on.
     pub(super) fn next_request(&mut self, now_ms: u64) -> Option<(u64, String)> {
+        if let Some(count) = self.unrecognised.filter(|count| *count >= UNRECOGNISED_MAX) {
+            let report_ms = self.unrecognised_report_ms.get_or_insert(now_ms + UNRECOGNISED_REPORT_MS);
+            if now_ms >= *report_ms {
+                *report_ms = u64::MAX;
+                self.failures.push(format!(
+                    "none of {count} messages is a book update; check twinfeed.symbol.field and twinfeed.snapshot.update.*"
+                ));
+            }
+            return None;
+        }
         if now_ms < self.next_request_ms {
             return None;
         }
@@ -325,11 +341,6 @@ impl Books {
             HoldState::Failed(why) => return Some(HoldEnd::Failed(std::mem::take(why))),
             HoldState::Fetched { number, book, at_ms, refused_since_ms } => (*number, &*book, *at_ms, refused_since_ms),
         };
-        if let Some(count) = self.unrecognised.filter(|count| *count >= UNRECOGNISED_MAX) {
-            return Some(HoldEnd::Failed(format!(
-                "none of {count} messages is a book update; check twinfeed.symbol.field and twinfeed.snapshot.update.*"
-            )));
-        }
         let contained = hold.updates.iter().take_while(|update| update.last <= number).count();
         self.pass(&hold.symbol, hold.updates.drain(..contained), sink);
         let next = hold.updates.front();

@@ -178,14 +178,15 @@ fn a_failure_releases_the_updates_and_honours_the_providers_pause() {
 }
 
 #[test]
-fn no_book_is_written_if_no_message_is_recognised_as_an_update() {
+fn no_book_is_requested_while_no_message_is_recognised_as_an_update() {
     let mut market = Market::subscribed("A", &[]);
     market.read(&["trade"; UNRECOGNISED_MAX as usize].join(" "));
-    market.request();
-    market.books.mark(Mark::Alive { at_ms: 1 });
-    market.answer(0, 5);
-    assert!(!market.written().contains("book"));
+    assert_eq!((market.request(), market.books.take_failures().len()), (None, 0));
+    market.wait(UNRECOGNISED_REPORT_MS);
+    assert_eq!(market.request(), None);
     assert!(market.books.take_failures()[0].contains("twinfeed.symbol.field"));
+    market.read("a1-1");
+    assert!(market.request().is_some());
 }
 
 #[test]

@@ -9,6 +9,9 @@ use twinfeed_dedup::{Distinct, FrameKind, MessageIdentity};
 use super::Period;
 use crate::{kafka::ScannedRecord, model::frame::Frame};
 
+/// If this many messages arrive on average, it is very unlikely that none does.
+const EXPECTED_COPIES_MIN: u64 = 5;
+
 pub(super) struct Comparison {
     messages: Vec<(u128, Frame)>,
     counts: HashMap<u128, Counts>,
@@ -48,10 +51,14 @@ impl Comparison {
         }
     }
 
-    /// Returns whether the topic has records from the period, but none that equals a message of the archive. The
-    /// archive's messages then probably differ from the feed's, and those at the ends of the period are written twice.
-    pub(super) fn has_nothing_in_common(&self) -> bool {
-        self.has_records && !self.messages.is_empty() && self.counts.values().all(|it| it.within + it.outside == 0)
+    /// Returns whether no record equals a message of the archive, although the stream was read for `read_ms` of the period,
+    /// in which several of them should have arrived. They then probably differ from the feed's, and are written twice.
+    pub(super) fn has_nothing_in_common(&self, read_ms: u64) -> bool {
+        let period_ms = (self.period.end() - self.period.start()).max(1);
+        let expected = (self.messages.len() as u64).saturating_mul(read_ms) / period_ms;
+        self.has_records
+            && expected >= EXPECTED_COPIES_MIN
+            && self.counts.values().all(|it| it.within + it.outside == 0)
     }
 
     /// Returns the missing messages, in the archive's order.
@@ -99,7 +106,7 @@ mod tests {
                 value: b"",
             });
         }
-        let has_nothing_in_common = comparison.has_nothing_in_common();
+        let has_nothing_in_common = comparison.has_nothing_in_common(10);
         let missing =
             comparison.into_missing().into_iter().map(|frame| String::from_utf8(frame.payload.into()).unwrap());
         (missing.collect::<Vec<_>>().join(" "), has_nothing_in_common)
@@ -121,7 +128,8 @@ mod tests {
 
     #[test]
     fn an_archive_whose_messages_differ_from_the_feeds_is_noticed() {
-        assert_eq!(compare("A B", &[("a", 11)], Distinct::None), ("A B".to_owned(), true));
-        assert_eq!(compare("A B", &[("a", 2)], Distinct::None), ("A B".to_owned(), false));
+        assert!(compare("A B C D E", &[("a", 11)], Distinct::None).1);
+        assert!(!compare("A B C D E", &[("a", 2)], Distinct::None).1, "the topic has nothing from that time");
+        assert!(!compare("A B", &[("a", 11)], Distinct::None).1, "so few may all have fallen into the gap");
     }
 }

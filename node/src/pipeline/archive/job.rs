@@ -89,7 +89,8 @@ impl FillJob {
             tokio::select! {
                 biased;
                 Some(BackfillRequest { from_ms, to_ms, reply }) = requests.recv() => {
-                    let result = self.fill(from_ms..=to_ms, true).await;
+                    self.complete_through(*self.with_margins(&(from_ms..=to_ms)).end()).await;
+                    let result = self.fill(from_ms..=to_ms).await;
                     if let Err(why) = &result {
                         self.report_failure(from_ms..=to_ms, why);
                     }
@@ -98,7 +99,12 @@ impl FillJob {
                 }
                 () = sleep(wait.unwrap_or_default()), if wait.is_some() => {
                     let Some((_, period)) = next else { continue };
-                    let result = self.fill(period.clone(), false).await;
+                    self.complete_through(*self.with_margins(&period).end()).await;
+                    // An outage is often reported in several parts, and a gap may have been closed meanwhile.
+                    if self.gaps.borrow().next(wall_ms()).is_none_or(|(_, now)| now != period) {
+                        continue;
+                    }
+                    let result = self.fill(period.clone()).await;
                     let is_known = |why: &String| reported.as_ref().is_some_and(|(last, at_ms)| last == why && wall_ms() < at_ms + REPORT_AGAIN_MS);
                     match result {
                         Err(why) if is_known(&why) => {}
@@ -130,15 +136,15 @@ impl FillJob {
         }
     }
 
-    /// Fills a period and withdraws the gaps within it. Unless `is_requested`, does nothing if they have been closed meanwhile.
-    async fn fill(&self, period: Period, is_requested: bool) -> Result<BackfillCounts, String> {
+    fn with_margins(&self, period: &Period) -> Period {
         let margin_ms = self.archive.spec().margin_ms;
-        let widened = period.start().saturating_sub(margin_ms)..=period.end() + margin_ms;
-        self.complete_through(*widened.end()).await;
+        period.start().saturating_sub(margin_ms)..=period.end() + margin_ms
+    }
+
+    /// Fills a period whose margins have passed, and withdraws the gaps within it.
+    async fn fill(&self, period: Period) -> Result<BackfillCounts, String> {
+        let widened = self.with_margins(&period);
         let gaps = self.gaps.borrow().within(&period);
-        if gaps.is_empty() && !is_requested {
-            return Ok(BackfillCounts { fetched: 0, written: 0 });
-        }
         let fetched = self.fetch(&widened, &gaps).await;
         let retry_after = fetched.as_ref().map_or(Duration::ZERO, |fetched| fetched.retry_after);
         let result = async { self.write_missing(fetched?, widened, gaps.clone()).await }.await;
@@ -179,7 +185,8 @@ impl FillJob {
             let range = ScanRange { from_ms, look_back: 0, until_ms: u64::MAX };
             comparison = self.topics.scan(range, comparison, Comparison::note).await?;
         }
-        let is_suspect = comparison.has_nothing_in_common() && !self.archive.spec().is_by_number;
+        let spec = self.archive.spec();
+        let is_suspect = !spec.is_by_number && comparison.has_nothing_in_common(2 * spec.margin_ms);
         let missing = comparison.into_missing();
         let written = missing.len() as u64;
         self.write(missing, if fetched.failure.is_none() { gaps } else { Vec::new() }).await?;
