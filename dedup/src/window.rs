@@ -163,6 +163,14 @@ impl Window {
         self.progress[slot.index()].at_ms.saturating_sub(self.span_ms)
     }
 
+    /// Lets the newest entry match the slot's next frame, even if it was created with a time that has expired for the slot.
+    pub(crate) fn reopen_newest(&mut self, slot: Slot) {
+        let oldest_ms = self.oldest_ms(slot);
+        if let Some(entry) = self.entries.back_mut() {
+            entry.created_at_ms = entry.created_at_ms.max(oldest_ms);
+        }
+    }
+
     /// Finds the entry that a frame of `slot` is a copy of: the oldest one that the slot has not seen. Also returns whether
     /// its fingerprint is unique. If the server may resend messages, an equal entry that the slot has seen takes precedence.
     /// `content` is `None` if the payload is not available; a sequence number alone does not prove a resend.

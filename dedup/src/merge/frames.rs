@@ -117,6 +117,11 @@ impl<P> Merge<P> {
         self.queue.push(frame, ordinal);
         self.counts.accepted += 1;
         if let Some(held) = self.take_held_copy(side.other(), &entry) {
+            // Both frames may have been held for longer than the span. What counts is how far apart they arrived.
+            let is_near = held.at_ms.abs_diff(at_ms) <= self.options.span_ms;
+            if let Some(other) = self.aligned_mut(side.other()).map(|aligned| aligned.slot).filter(|_| is_near) {
+                self.window.reopen_newest(other);
+            }
             self.release(side.other(), held.frame, held.at_ms);
         }
     }
