@@ -81,14 +81,24 @@ fn build(call: &HttpCall, values: &mut Values) -> Result<BuiltCall, Error> {
         moment.sent.note_header(name, &value);
         headers.push((name.clone(), value));
     }
+    add_default_headers(&mut headers, &endpoint, &body, moment.sent);
+    Ok(BuiltCall { endpoint, headers, body: body.into() })
+}
+
+/// Adds the type of the body and the login of the URL, unless the headers have them.
+pub(super) fn add_default_headers(
+    headers: &mut Vec<(String, String)>,
+    endpoint: &Endpoint,
+    body: &str,
+    sent: &mut Redactor,
+) {
     let kind = if is_json(body.as_bytes()) { "application/json" } else { "application/x-www-form-urlencoded" };
-    let basic = endpoint.user_info.as_ref().map(|user_info| basic_authorization(user_info, moment.sent));
+    let basic = endpoint.user_info.as_ref().map(|user_info| basic_authorization(user_info, sent));
     let basic = basic.as_ref().and_then(|value| value.to_str().ok());
     for (name, value) in [("Content-Type", Some(kind).filter(|_| !body.is_empty())), ("Authorization", basic)] {
         let is_given = headers.iter().any(|(given, _)| given.eq_ignore_ascii_case(name));
         headers.extend(value.filter(|_| !is_given).map(|value| (name.to_owned(), value.to_owned())));
     }
-    Ok(BuiltCall { endpoint, headers, body: body.into() })
 }
 
 /// Returns why a response is not the expected one.

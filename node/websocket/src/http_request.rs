@@ -11,13 +11,13 @@ use twinfeed_model::{
     spec::{NamedVariable, RequestSpec},
     template::{Piece, Template},
 };
-use twinfeed_net::{Error, HttpError, Request, basic_authorization};
+use twinfeed_net::{Error, HttpError, Request};
 use twinfeed_runtime::clock::wall_ns;
 
 use super::{
-    calls::call_before_connecting,
+    calls::{add_default_headers, call_before_connecting},
     dial::client_for,
-    escaping::{EscapedText, Place, is_json},
+    escaping::{EscapedText, Place},
     session::Subscription,
     values::Values,
 };
@@ -134,13 +134,7 @@ pub(super) async fn send(
         moment.sent.note_header(name, &value);
         headers.push((name.clone(), value));
     }
-    let kind = if is_json(body.as_bytes()) { "application/json" } else { "application/x-www-form-urlencoded" };
-    let basic = endpoint.user_info.as_ref().map(|user_info| basic_authorization(user_info, moment.sent));
-    let basic = basic.as_ref().and_then(|value| value.to_str().ok());
-    for (name, value) in [("Content-Type", Some(kind).filter(|_| !body.is_empty())), ("Authorization", basic)] {
-        let is_given = headers.iter().any(|(given, _)| given.eq_ignore_ascii_case(name));
-        headers.extend(value.filter(|_| !is_given).map(|value| (name.to_owned(), value.to_owned())));
-    }
+    add_default_headers(&mut headers, &endpoint, &body, moment.sent);
 
     let method = spec.method.clone();
     let request = Request { method, headers, body: body.into(), response_bytes_max, ..Request::get(&endpoint) };
