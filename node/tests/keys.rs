@@ -59,6 +59,10 @@ const BOOK: &str = "websocket/tests/feed/archive.rs::a_book_is_fetched_with_its_
 const BOOKS_DUE: &str =
     "src/pipeline/books_test.rs::a_book_is_fetched_again_after_a_gap_a_break_or_its_interval_and_within_the_rate_limit";
 
+const DELISTED: &str = "websocket/tests/feed/symbols.rs::the_other_symbols_go_on_when_one_is_delisted_and_it_returns_when_it_is_listed_again";
+const SILENT: &str =
+    "websocket/tests/feed/symbols.rs::a_silent_symbol_is_named_and_subscribed_again_on_the_same_connection";
+
 const OF_A_CONNECTOR: &[KeyTest] = &[
     ("websocket.url", CARRIES, "/feed?q=1"),
     ("websocket.subscription.message", CARRIES, "websocket.subscription.message"),
@@ -89,6 +93,34 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
     ("twinfeed.backfill.url", BACKFILL, "GET /v1/BTC"),
     ("twinfeed.backfill.list", BACKFILL, "twinfeed.backfill.list"),
     ("twinfeed.backfill.message", BACKFILL, "twinfeed.backfill.message"),
+    ("twinfeed.symbols", DELISTED, "KEYS"),
+    ("twinfeed.symbols.subscribe", DELISTED, "KEYS"),
+    ("twinfeed.symbols.items", DELISTED, "KEYS"),
+    ("twinfeed.symbols.per.message", DELISTED, "KEYS"),
+    ("twinfeed.websocket.subscription.reject.action", DELISTED, "twinfeed.websocket.subscription.reject.action"),
+    ("twinfeed.symbol.field", SILENT, "twinfeed.symbol.field"),
+    ("twinfeed.symbols.silence.ms", SILENT, "twinfeed.symbols.silence.ms"),
+    ("twinfeed.symbols.unsubscribe", SILENT, "twinfeed.symbols.unsubscribe"),
+    (
+        "twinfeed.split.delimiter",
+        "websocket/tests/feed/messages.rs::a_delimiter_ends_each_message_wherever_the_frames_end",
+        "twinfeed.split.delimiter",
+    ),
+    (
+        "twinfeed.websocket.close.fatal.codes",
+        "websocket/tests/feed/conversation.rs::a_fatal_close_code_ends_the_session_and_another_code_does_not",
+        "twinfeed.websocket.close.fatal.codes",
+    ),
+    (
+        "twinfeed.websocket.renew.overlap",
+        "websocket/tests/feed/renewal.rs::without_an_overlap_the_owner_closes_after_the_standby_has_reconnected_and_then_uses_the_announced_url",
+        "twinfeed.websocket.renew.overlap",
+    ),
+    (
+        "twinfeed.cursor.override",
+        "websocket/tests/feed/cursors.rs::an_operators_cursor_applies_only_until_another_record_is_written",
+        "twinfeed.cursor.override",
+    ),
     ("twinfeed.backfill.method", SIGNED, "twinfeed.backfill.method"),
     ("twinfeed.backfill.headers", SIGNED, "twinfeed.backfill.headers"),
     ("twinfeed.backfill.body", SIGNED, "twinfeed.backfill.body"),

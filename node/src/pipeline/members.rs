@@ -63,7 +63,7 @@ struct SessionChannels {
     topics: watch::Sender<StreamTopics>,
     /// Set once a session reads cursors.
     kafka: OnceLock<watch::Sender<kafka::Options>>,
-    /// Set if the server announces disconnects.
+    /// Set if the subscriptions take turns: to renew a connection, or to subscribe to a silent symbol again.
     report: Option<watch::Sender<Arc<WriterReport>>>,
     /// Set if each message goes to one connection only.
     commits: Option<broadcast::Sender<Vec<u64>>>,
@@ -114,10 +114,9 @@ impl StreamTable {
             }
         };
         shared.topics.send_replace(topics);
-        shared.report = rules
-            .renewal
-            .as_ref()
-            .map(|_| shared.report.unwrap_or_else(|| watch::Sender::new(options.report.borrow().clone())));
+        let takes_turns = rules.renewal.is_some() || options.feed_options.symbols.silence_ms > 0;
+        let new_report = || watch::Sender::new(options.report.borrow().clone());
+        shared.report = takes_turns.then(|| shared.report.unwrap_or_else(new_report));
         let marks = RecordMarks::of(rules, &options.feed_options).map(Arc::new);
         let member = StreamEntry {
             target,

@@ -113,7 +113,7 @@ pub(crate) enum Command {
     /// Move a connector to another owner, make-before-break; returns when the new owner delivers records
     #[command(after_help = failover::EXAMPLES)]
     Failover(failover::Arguments),
-    /// Show the offsets of a file or database connector, or change them while it is stopped
+    /// Show the offsets of a file or database connector or a feed's cursor, or change them while the connector is stopped
     #[command(after_help = offsets::EXAMPLES)]
     Offsets(offsets::Arguments),
     /// Set configuration keys; docs/configuration.md lists them all

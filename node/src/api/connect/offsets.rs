@@ -6,10 +6,18 @@ use serde_json::{Value, json};
 use super::{RestCall, RestResult, body, error::RestError, ok};
 use crate::{
     admin::{ConnectorOffset, find_connector},
-    model::connector::TargetState,
+    model::{connector::TargetState, rule_keys::CURSOR_FIELD},
 };
 
-/// Connect's message for a connector that manages its offsets externally. A feed has no offsets at all.
+/// The kind of offsets that a connector has.
+#[derive(PartialEq, Eq)]
+enum StoredOffsets {
+    OfTasks,
+    Cursor,
+    None,
+}
+
+/// Connect's message for a connector that manages its offsets externally, as a feed does with its cursor, if it has one.
 const FEED_OFFSETS_RESET: &str = "The Connect framework-managed offsets for this connector have been reset successfully. However, if \
      this connector manages offsets externally, they will need to be manually reset in the system that the connector uses.";
 
@@ -33,7 +41,7 @@ impl RestCall<'_> {
                 "Partitions / offsets need to be provided for an alter offsets request",
             ));
         }
-        if !self.has_offsets_to_change(name).await? {
+        if self.stopped_offsets(name).await? == StoredOffsets::None {
             return Err(RestError::bad_request("a WebSocket feed has no offsets, because it cannot be replayed"));
         }
         let changes: Vec<ConnectorOffset> = serde_json::from_value(offsets.into()).map_err(|_| {
@@ -44,18 +52,25 @@ impl RestCall<'_> {
     }
 
     pub(super) async fn reset_offsets(&self, name: &str) -> RestResult {
-        if !self.has_offsets_to_change(name).await? {
+        // A reset has never moved a feed's cursor, and doing so would write old messages again.
+        if self.stopped_offsets(name).await? != StoredOffsets::OfTasks {
             return Ok(ok(&json!({"message": FEED_OFFSETS_RESET})));
         }
         self.admin.alter_offsets(self.caller, name, None).await?;
         Ok(ok(&json!({"message": "The offsets for this connector have been reset successfully"})))
     }
 
-    /// Returns false for a WebSocket connector, and an error unless the connector is stopped.
-    async fn has_offsets_to_change(&self, name: &str) -> Result<bool, RestError> {
+    /// Returns an error unless the connector is stopped.
+    async fn stopped_offsets(&self, name: &str) -> Result<StoredOffsets, RestError> {
         let snapshot = self.snapshot(name).await?;
-        if find_connector(&snapshot, name)?.target == TargetState::Stopped {
-            return Ok(snapshot.state.task_sets().contains_key(name));
+        let connector = find_connector(&snapshot, name)?;
+        if connector.target == TargetState::Stopped {
+            let has_cursor = connector.config.get(CURSOR_FIELD).is_some_and(|field| !field.trim().is_empty());
+            return Ok(match (snapshot.state.task_sets().contains_key(name), has_cursor) {
+                (true, _) => StoredOffsets::OfTasks,
+                (false, true) => StoredOffsets::Cursor,
+                (false, false) => StoredOffsets::None,
+            });
         }
         Err(RestError::bad_request(format!(
             "Connectors must be in the STOPPED state before their offsets can be modified. This can be done for the specified \
