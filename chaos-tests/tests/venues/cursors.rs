@@ -43,7 +43,7 @@ fn nothing_is_lost_or_repeated_when_both_connections_or_all_nodes_are_away() {
     let transform =
         [("transforms", "t"), ("transforms.t.type", "org.apache.kafka.connect.transforms.ReplaceField$Value")];
     let (mut cluster, venues) =
-        running(&[transform[0], transform[1], ("transforms.t.exclude", "time_us"), ("twinfeed.value.format", "json")]);
+        running(&[transform[0], transform[1], ("transforms.t.exclude", "cursor"), ("twinfeed.value.format", "json")]);
     venues.control(NAME, "down");
     sleep_for(Duration::from_secs(10));
     venues.control(NAME, "up");
