@@ -85,7 +85,8 @@ impl ReplayingServer {
         let live_from = self.next_event();
         let mut next = if cursor.is_some() { 0 } else { live_from };
         while !self.is_down.load(SeqCst) {
-            for n in next..self.next_event() {
+            let unsent = next..self.next_event();
+            for n in unsent {
                 let c = if path == DISORDERED && n % 5 == 0 { n.saturating_sub(100) } else { n };
                 let event = if path == ENVELOPE { format!(r#""data":[{{"n":{n}}}]"#) } else { format!(r#""n":{n}"#) };
                 if n >= live_from || path == EARLY || Some(c) >= cursor {
