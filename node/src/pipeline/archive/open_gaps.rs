@@ -55,7 +55,7 @@ impl OpenGaps {
         let mut gaps = self.listed.clone();
         self.unsent.iter().for_each(|entry| apply(&mut gaps, *entry));
         gaps.retain(|gap| gap.cause != GapCause::RecordRejected);
-        gaps.sort_by_key(|gap| gap.from_ms);
+        gaps.sort_by_key(|gap| *period_of(gap).start());
         gaps
     }
 
@@ -74,13 +74,14 @@ impl OpenGaps {
     pub(super) fn next(&self, now_ms: u64) -> Option<(u64, Period)> {
         let open = self.open();
         let (index, first) = open.iter().enumerate().min_by_key(|(_, gap)| self.due_ms(gap).max(now_ms))?;
-        let mut to_ms = first.to_ms;
+        let (from_ms, mut to_ms) = period_of(first).into_inner();
         for gap in open[index..].iter().filter(|gap| self.due_ms(gap) <= now_ms).take(TOGETHER_MAX) {
-            if gap.from_ms <= to_ms + NEAR_MS {
-                to_ms = to_ms.max(gap.to_ms);
+            let period = period_of(gap);
+            if *period.start() <= to_ms + NEAR_MS {
+                to_ms = to_ms.max(*period.end());
             }
         }
-        Some((self.due_ms(first), first.from_ms..=to_ms))
+        Some((self.due_ms(first), from_ms..=to_ms))
     }
 
     /// Returns the open gaps that lie within a period.
@@ -96,6 +97,11 @@ impl OpenGaps {
             self.retries.insert(bounds, (now_ms + delay_ms, delay_ms));
         }
     }
+}
+
+/// Returns the period of a gap. Its bounds can be receive times of different nodes, so they may be reversed.
+fn period_of(gap: &ReportedGap) -> Period {
+    gap.from_ms.min(gap.to_ms)..=gap.from_ms.max(gap.to_ms)
 }
 
 /// Adds a gap, or removes the one that a withdrawal names.
@@ -161,5 +167,7 @@ mod tests {
         assert_eq!(gaps.next(102_000).map(|(due_ms, _)| due_ms), Some(106_000));
         gaps.forget_before(50_000);
         assert_eq!(gaps.next(200_000), None);
+        gaps.found(vec![gap(70_005, 70_000)]);
+        assert_eq!(gaps.next(200_000), Some((0, 70_000..=70_005)));
     }
 }
