@@ -304,6 +304,10 @@ fn long_functions(lines: &[&str]) -> Vec<(String, usize)> {
     for (start, line) in lines.iter().enumerate() {
         let body = line.trim_start();
         let Some(at) = body.find("fn ").filter(|at| body[..*at].split(' ').all(is_modifier)) else { continue };
+        // A trait's declaration has no body.
+        if body.ends_with(';') {
+            continue;
+        }
         let indent = &line[..line.len() - body.len()];
         let end = lines[start..].iter().position(|line| line.strip_prefix(indent) == Some("}"));
         let count = end.map_or(1, |end| end + 1);

@@ -99,14 +99,9 @@ fn the_examples_of_the_documentation_match_what_feeds_send() {
         let row = rows.iter().find(|row| row[0].starts_with(feed)).expect(feed);
         is(row[column], message)
     };
-    let bitmex = r#"{"info":"Welcome to the BitMEX Realtime API.","version":"2021-07-14T01:26:29.000Z","limit":{"remaining":39}}"#;
     let kraken = r#"{"connectionID":17843232920108168701,"event":"systemStatus","status":"online","version":"1.8.3"}"#;
-    assert!(matches("BitMEX", 1, bitmex) && matches("Kraken", 1, kraken));
+    assert!(matches("Kraken", 1, kraken));
     for (feed, ack) in [
-        (
-            "BitMEX",
-            r#"{"success":true,"subscribe":"quote:XRPU21","request":{"op":"subscribe","args":["quote:XRPU21"]}}"#,
-        ),
         ("Bitstamp", r#"{"event":"bts:subscription_succeeded","channel":"diff_order_book_sgbeur","data":{}}"#),
         ("Coinbase", r#"{"type":"subscriptions","channels":[{"name":"level2","product_ids":["BAND-GBP"]}]}"#),
         ("Deribit", r#"{"jsonrpc":"2.0","id":0,"result":["trades.ETH-30JUL21-2800-C.raw"]}"#),

@@ -1,3 +1,5 @@
+//! Tests of `books`, with a list of labels in place of the topic.
+
 use twinfeed_dedup::Confirmation;
 
 use super::*;
