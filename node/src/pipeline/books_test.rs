@@ -169,6 +169,7 @@ fn a_failure_releases_the_updates_and_honours_the_providers_pause() {
     market.request();
     market.read("a1-1");
     market.books.answered(0, Err(FetchFailure { why: "429".into(), pause: Some(Duration::from_secs(9)) }), 0);
+    market.wait(0);
     market.wait(8_000);
     assert_eq!((market.written(), market.books.take_failures()), ("a1-1".to_owned(), vec!["A: 429".to_owned()]));
     assert_eq!(market.request(), None);
