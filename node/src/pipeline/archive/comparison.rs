@@ -102,6 +102,7 @@ mod tests {
                 fingerprint: identity.of(FrameKind::Text, text.as_bytes()).as_u128(),
                 is_delivered: *received_ms > 0,
                 received_ms: *received_ms,
+                may_follow_gap: false,
                 cursor: None,
                 value: b"",
             });

@@ -69,7 +69,7 @@ pub(super) async fn by_period(
     period: &Period,
 ) -> Result<Fetched, String> {
     let spec = archive.spec();
-    let cursor = if spec.uses_cursor { Some(cursor_before(topics, period, spec.margin_ms).await?) } else { None };
+    let cursor = if spec.uses_cursor { Some(cursor_before(topics, period).await?) } else { None };
     let from_ms = cursor.as_ref().map_or(*period.start(), |(received_ms, _)| *received_ms.min(period.start()));
     let mut fetched = Fetched::new(archive, from_ms);
     let symbols: Vec<Option<&str>> =
@@ -86,27 +86,34 @@ pub(super) async fn by_period(
     Ok(fetched)
 }
 
-/// Returns the receive time and the cursor of the last record before the period. If the stream began within the period's
-/// margin, returns its first record instead.
-async fn cursor_before(topics: &Topics, period: &Period, margin_ms: u64) -> Result<(u64, String), String> {
-    type Found = Option<(u64, String)>;
+/// Returns the receive time and the cursor of the last record before the period. A gap begins at the last answered ping, so
+/// a young stream may have none. Its first record serves instead, if that was written before any gap.
+async fn cursor_before(topics: &Topics, period: &Period) -> Result<(u64, String), String> {
+    #[derive(Default)]
+    struct Found {
+        before: Option<(u64, String)>,
+        /// The cursor is `None` if the record may follow a gap.
+        first: Option<(u64, Option<String>)>,
+    }
     let start_ms = *period.start();
-    let note = move |(before, in_margin): &mut (Found, Found), record: ScannedRecord<'_>| {
+    let note = move |found: &mut Found, record: ScannedRecord<'_>| {
         let Some(cursor) = record.cursor else { return };
         let at_ms = record.received_ms;
-        if at_ms < start_ms && before.as_ref().is_none_or(|(known_ms, _)| *known_ms <= at_ms) {
-            *before = Some((at_ms, cursor.to_owned()));
-        } else if at_ms >= start_ms && in_margin.as_ref().is_none_or(|(known_ms, _)| at_ms < *known_ms) {
-            *in_margin = Some((at_ms, cursor.to_owned()));
+        if at_ms < start_ms && found.before.as_ref().is_none_or(|(known_ms, _)| *known_ms <= at_ms) {
+            found.before = Some((at_ms, cursor.to_owned()));
+        }
+        if found.first.as_ref().is_none_or(|(known_ms, _)| at_ms < *known_ms) {
+            found.first = Some((at_ms, (!record.may_follow_gap).then(|| cursor.to_owned())));
         }
     };
     let mut first = None;
     for look_back in CURSOR_LOOK_BACKS {
-        let range = ScanRange { from_ms: start_ms, look_back, until_ms: start_ms + margin_ms };
-        match topics.scan(range, (None, None), note).await? {
-            (Some(before), _) => return Ok(before),
-            (None, in_margin) => first = in_margin,
+        let range = ScanRange { from_ms: start_ms, look_back, until_ms: *period.end() };
+        let found = topics.scan(range, Found::default(), note).await?;
+        if let Some(before) = found.before {
+            return Ok(before);
         }
+        first = found.first.and_then(|(at_ms, cursor)| Some((at_ms, cursor?)));
     }
     first.ok_or_else(|| "no record before the gap has a cursor".to_owned())
 }

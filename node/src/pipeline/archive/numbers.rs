@@ -134,6 +134,7 @@ mod tests {
                 fingerprint: fingerprint.as_u128(),
                 is_delivered: *received_ms > 0,
                 received_ms: *received_ms,
+                may_follow_gap: false,
                 cursor: None,
                 value: if is_transformed { b"{}" } else { message.as_bytes() },
             });

@@ -14,7 +14,13 @@ use super::{
     location::HistoryScope,
 };
 use crate::{
-    kafka::{error::Error, metadata::MetadataClient, options::Options, partition::KafkaPartition},
+    kafka::{
+        error::Error,
+        metadata::MetadataClient,
+        options::Options,
+        partition::KafkaPartition,
+        record::{HEADER_KEY, LedgerFields},
+    },
     records::marks::CURSOR_HEADER,
 };
 
@@ -30,6 +36,8 @@ pub struct ScannedRecord<'a> {
     /// A subscription has delivered it. Otherwise it is backfilled, a snapshot or a notice.
     pub is_delivered: bool,
     pub received_ms: u64,
+    /// Its epoch had reported a gap when it was written, or the header does not say.
+    pub may_follow_gap: bool,
     pub cursor: Option<&'a str>,
     pub value: &'a [u8],
 }
@@ -112,10 +120,12 @@ fn first_offset(
 
 fn decode<'a>(reader: &HistoryReader<'_>, message: &'a BorrowedMessage<'_>) -> Option<ScannedRecord<'a>> {
     let stamp = reader.stamp(message)?;
+    let fields = last_header(message, HEADER_KEY).and_then(LedgerFields::decode);
     Some(ScannedRecord {
         fingerprint: stamp.fingerprint,
         is_delivered: stamp.subscription != 0,
         received_ms: stamp.received_at_ns / 1_000_000,
+        may_follow_gap: fields.is_none_or(|fields| fields.gap_count > 0),
         cursor: last_header(message, CURSOR_HEADER).and_then(|cursor| std::str::from_utf8(cursor).ok()),
         value: message.payload().unwrap_or_default(),
     })
