@@ -17,7 +17,14 @@ fn every_recipe_stays_exact_through_cut_connections_announced_disconnects_and_a_
     let files = [RECIPES, RETIRED_RECIPES].into_iter().flat_map(|directory| std::fs::read_dir(directory).unwrap());
     let files = files.map(|file| file.unwrap().file_name().into_string().unwrap()).filter(|file| file != NOT_IMITATED);
     assert_eq!(files.collect::<BTreeSet<_>>(), names.iter().map(|name| format!("{name}.json")).collect());
-    names.iter().for_each(|name| venues.create(name, venues.recipe(name)));
+    for name in &names {
+        let mut config = venues.recipe(name);
+        // Discord's limit on logins rejects quick attempts, and its recipe may then wait for minutes.
+        if let Some(longest_ms) = config.get_mut("websocket.reconnect.backoff.max.ms") {
+            *longest_ms = longest_ms.parse::<u64>().unwrap().min(8_000).to_string();
+        }
+        venues.create(name, config);
+    }
     each(&venues, |name| {
         wait_for(&format!("two subscribers of {name}"), STEP_MAX, || {
             (venues.control(name, "state").subscribed.len() == 2).then_some(())
