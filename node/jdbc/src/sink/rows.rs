@@ -52,7 +52,11 @@ impl<'a> Cell<'a> {
         let _ = match self {
             Self::Null => return None,
             Self::Text(text) => return Some(text),
-            Self::Integer(number) => write!(scratch, "{number}"),
+            Self::Integer(number) => scratch.write_str(itoa::Buffer::new().format(number)),
+            // In this range the faster library writes the same notation.
+            Self::Float(number) if (1e-3..1e15).contains(&number.abs()) => {
+                scratch.write_str(ryu::Buffer::new().format_finite(number))
+            }
             Self::Float(number) => write!(scratch, "{number:?}"),
             Self::Bytes(bytes) => {
                 scratch.push_str("\\x");

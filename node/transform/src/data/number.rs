@@ -1,7 +1,5 @@
 //! Number formatting and parsing as in Java 19 and later. Earlier versions print some numbers with extra digits.
 
-use std::fmt::Write as _;
-
 /// Java's `NumberFormatException`: the text is not a number of the requested type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NotANumber;
@@ -91,7 +89,7 @@ pub(crate) fn write_double(text: &mut String, number: f64) {
     let start = text.len();
     // In this range Java writes no exponent, and only one number of at most 15 digits rounds to a given double.
     if (1e-3..1e7).contains(&number.abs()) {
-        let _ = write!(text, "{number:?}");
+        text.push_str(ryu::Buffer::new().format_finite(number));
         if text.len() - start <= f64::DIGITS as usize + 1 {
             return;
         }

@@ -2,6 +2,7 @@
 
 mod names;
 mod read;
+mod scan;
 mod write;
 
 pub(crate) use read::{Numbers, Reader, invalid, read};

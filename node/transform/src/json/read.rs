@@ -183,7 +183,7 @@ impl<'a> Reader<'a> {
         let mut copied = start;
         loop {
             let rest = &self.text.as_bytes()[self.at..];
-            let plain = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..0x20))?;
+            let plain = super::scan::first_special(rest, |byte| (byte == b'"') | (byte == b'\\') | (byte < 0x20))?;
             self.at += plain;
             match rest[plain] {
                 b'"' => break,

@@ -2,13 +2,16 @@
 
 use std::fmt::Write as _;
 
+use super::scan::first_special;
+
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /// Writes a quoted string. Escapes control characters and those beyond 16 bits; other non-ASCII text is unchanged.
 pub(crate) fn write_string(out: &mut String, text: &str) {
     out.push('"');
     // UTF-8 starts a character beyond 16 bits with a byte of 0xf0 or more.
-    let plain = text.bytes().position(|byte| matches!(byte, ..0x20 | b'"' | b'\\' | 0xf0..)).unwrap_or(text.len());
+    let is_special = |byte| (byte < 0x20) | (byte == b'"') | (byte == b'\\') | (byte >= 0xf0);
+    let plain = first_special(text.as_bytes(), is_special).unwrap_or(text.len());
     let (plain, text) = text.split_at(plain);
     out.push_str(plain);
     for letter in text.chars() {
