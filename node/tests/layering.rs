@@ -459,7 +459,7 @@ fn unsafe_code_is_limited_to_three_calls() {
     assert_eq!(
         found,
         [
-            "node/kafka/src/kafka/producer/transaction.rs",
+            "node/kafka/src/kafka/producer/steps.rs",
             "node/kafka/src/kafka/tokens.rs",
             "node/websocket/src/moderation.rs"
         ]

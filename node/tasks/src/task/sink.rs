@@ -327,10 +327,12 @@ impl Output<'_> {
     ) -> Result<End, TaskError> {
         let status = &self.attempt.runner.status;
         let mut used_at = Instant::now();
-        while let Some(Some((batch, offsets))) = self.attempt.stop.run_until_cancelled(batches.recv()).await {
+        while let Some(Some((mut batch, offsets))) = self.attempt.stop.run_until_cancelled(batches.recv()).await {
             let has_records = !batch.consumed.is_empty();
             if has_records {
-                self.write_batch(batch).await?;
+                self.write_batch(&mut batch).await?;
+                // Freeing a batch takes a tenth of the time of writing it, and the target would be idle meanwhile.
+                drop(tokio::task::spawn_blocking(move || drop(batch)));
                 used_at = Instant::now();
             } else if used_at.elapsed() >= CHECK_INTERVAL {
                 status.step(TARGET, self.task.check()).await?;
@@ -350,7 +352,7 @@ impl Output<'_> {
     }
 
     /// Writes a batch. Without tolerance, it writes the records before the first bad one, and then fails.
-    async fn write_batch(&mut self, mut batch: Batch) -> Result<(), TaskError> {
+    async fn write_batch(&mut self, batch: &mut Batch) -> Result<(), TaskError> {
         let Attempt { runner, spec, bad_records, .. } = self.attempt;
         let is_tolerant = spec.errors.is_tolerant;
         let mut failure = None;

@@ -94,14 +94,17 @@ impl TaskWorker {
         let mut state = self.raft.state();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut is_current = false;
         loop {
             tokio::select! {
                 () = stop.cancelled() => break,
                 changed = state.changed() => changed?,
-                _ = tick.tick() => {}
+                // Without a task, only a change of the state can bring work.
+                _ = tick.tick(), if !is_current || !self.running.is_empty() => {}
             }
             // While the log is replayed, the state shows assignments of the past.
-            if self.raft.has_replayed_log() {
+            is_current = self.raft.has_replayed_log();
+            if is_current {
                 self.reconcile()?;
                 self.publish();
             }

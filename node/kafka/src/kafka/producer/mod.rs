@@ -19,5 +19,5 @@ pub use batch::Batch;
 pub use handle::{Committed, FencedProducer, WarmProducer};
 pub use init_permits::{InitCause, InitPermit, InitPermits};
 pub use ledger::{Ledgers, StreamLedger};
-pub(super) use steps::{AbortError, abort_transaction, spawn_polling};
+pub(super) use steps::{AbortError, abort_transaction, flush_within, spawn_polling};
 pub(super) use visibility::{CLEARS_MAX, PartitionSpan, is_open_before, poll_stable_offsets, settle, wait_for_markers};

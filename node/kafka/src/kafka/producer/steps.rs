@@ -1,6 +1,7 @@
-//! What the producers of streams and of tasks do in the same way: collect delivery reports, and abort a transaction.
+//! What the producers of streams and of tasks do in the same way: flush, collect delivery reports, and abort a transaction.
 
 use std::{
+    ffi::c_int,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -9,8 +10,10 @@ use std::{
 };
 
 use rdkafka::{
+    bindings::rd_kafka_flush,
     error::KafkaError,
     producer::{BaseProducer, Producer as _},
+    types::RDKafkaRespErr,
 };
 
 use crate::kafka::{blocking::spawn, callbacks::KafkaCallbacks, metadata::Tuning};
@@ -34,6 +37,15 @@ pub(crate) fn abort_transaction(
     let started_at = Instant::now();
     producer.abort_transaction(within).map_err(AbortError::Failed)?;
     if tuning.may_hide_retry(started_at.elapsed()) { Err(AbortError::Slow) } else { Ok(()) }
+}
+
+/// Sends the queued records now. Returns whether all of them were reported in time.
+#[allow(unsafe_code, reason = "rdkafka's `flush` ends before librdkafka notices it, and then polls for 100 ms")]
+pub(crate) fn flush_within(producer: &BaseProducer<KafkaCallbacks>, within: Duration) -> bool {
+    let ms = c_int::try_from(within.as_millis()).unwrap_or(c_int::MAX);
+    // SAFETY: the borrow keeps the handle alive, and the function may be called from any thread.
+    let code = unsafe { rd_kafka_flush(producer.client().native_ptr(), ms) };
+    code == RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR
 }
 
 /// Starts a thread that serves the producer's delivery reports until `stop` is set. `slice` gives the length of each

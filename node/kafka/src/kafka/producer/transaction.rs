@@ -1,18 +1,16 @@
 //! The steps of a transaction that both a write and the diagnosis of its failure take.
 
-use std::{ffi::c_int, time::Duration};
+use std::time::Duration;
 
 use rdkafka::{
-    bindings::rd_kafka_flush,
     error::KafkaError,
     message::{Header, OwnedHeaders},
     producer::{BaseProducer, BaseRecord, Producer as _},
-    types::RDKafkaRespErr,
 };
 
 use super::{
     batch::{Batch, fitting},
-    steps::{AbortError, abort_transaction},
+    steps::{AbortError, abort_transaction, flush_within},
 };
 use crate::{
     kafka::{
@@ -83,7 +81,7 @@ impl Transaction<'_> {
                 self.flush();
                 return Ok(());
             }
-            if !self.flush_within(within) || self.producer.context().has_failures() {
+            if !flush_within(self.producer, within) || self.producer.context().has_failures() {
                 request_bytes = usize::MAX;
             }
         }
@@ -91,16 +89,7 @@ impl Transaction<'_> {
 
     /// Sends the queued records now. It waits for their reports, but no longer than they would have lingered.
     pub(super) fn flush(&self) {
-        self.flush_within(Duration::from_millis(LINGER_MS));
-    }
-
-    /// Returns whether every record was reported in time.
-    #[allow(unsafe_code, reason = "rdkafka's `flush` ends before librdkafka notices it, and then polls for 100 ms")]
-    fn flush_within(&self, within: Duration) -> bool {
-        let ms = c_int::try_from(within.as_millis()).unwrap_or(c_int::MAX);
-        // SAFETY: the borrow keeps the handle alive, and the function may be called from any thread.
-        let code = unsafe { rd_kafka_flush(self.producer.client().native_ptr(), ms) };
-        code == RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR
+        flush_within(self.producer, Duration::from_millis(LINGER_MS));
     }
 
     /// Builds the record at this position of the write.

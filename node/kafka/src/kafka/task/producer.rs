@@ -27,7 +27,10 @@ use crate::kafka::{
     metadata::Tuning,
     options::Options,
     partition::KafkaPartition,
-    producer::{AbortError, CLEARS_MAX, abort_transaction, is_open_before, settle, spawn_polling, wait_for_markers},
+    producer::{
+        AbortError, CLEARS_MAX, abort_transaction, flush_within, is_open_before, settle, spawn_polling,
+        wait_for_markers,
+    },
 };
 
 /// Time for the records of one write to be acknowledged, and for its whole transaction. Longer than for a stream: no
@@ -75,9 +78,7 @@ impl TaskProducer {
         let mut config = options.for_producer(id, tuning);
         config
             .set("message.timeout.ms", DELIVERY_TIMEOUT.as_millis().to_string())
-            .set("transaction.timeout.ms", TRANSACTION_TIMEOUT.as_millis().to_string())
-            // Records are handed over one by one, faster than this. Without it, the first requests would be tiny.
-            .set("linger.ms", "2");
+            .set("transaction.timeout.ms", TRANSACTION_TIMEOUT.as_millis().to_string());
         if transactional_id.is_none() {
             config.remove("transactional.id");
         }
@@ -191,7 +192,15 @@ impl TaskProducer {
         };
         // With a batch for each record, the reports tell each offset.
         context.expect(records.iter().map(|_| 1));
+        let mut queued_bytes = 0;
         for (position, record) in records.iter().enumerate() {
+            // librdkafka busy-polls while records wait behind a request in flight (docs/adr/0042).
+            let bytes = request_bytes(&record.record);
+            if queued_bytes + bytes > self.tuning.batch_bytes {
+                flush_within(&self.client, FAILURE_CHECK_INTERVAL);
+                queued_bytes = 0;
+            }
+            queued_bytes += bytes;
             let mut message = message(record, position);
             while let Err((error, returned)) = self.client.send(message) {
                 let code = error.rdkafka_error_code().unwrap_or(Code::Unknown);
@@ -203,6 +212,7 @@ impl TaskProducer {
                 message = returned;
             }
         }
+        flush_within(&self.client, FAILURE_CHECK_INTERVAL);
         let reports = loop {
             let reports = context.wait_until(Instant::now() + FAILURE_CHECK_INTERVAL);
             match reports.failed.first() {
@@ -226,6 +236,13 @@ impl Drop for TaskProducer {
         // An abandoned producer must not send what is still queued.
         self.client.purge(PurgeConfig::default().queue().inflight());
     }
+}
+
+/// Estimates the size of a record in a request.
+fn request_bytes(record: &Encoded) -> usize {
+    const FRAMING_BYTES: usize = 36;
+    let headers = record.headers.iter().map(|(name, value)| name.len() + value.as_ref().map_or(0, |it| it.len()));
+    [&record.key, &record.value].into_iter().flatten().map(|it| it.len()).chain(headers).sum::<usize>() + FRAMING_BYTES
 }
 
 fn message(TaskRecord { partition, record }: &TaskRecord, position: usize) -> BaseRecord<'_, [u8], [u8], usize> {
