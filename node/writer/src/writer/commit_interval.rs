@@ -9,7 +9,10 @@
 const SHORTEST_US: u64 = 2_000;
 /// Many slow streams together always have something to write, and would saturate Kafka with tiny transactions.
 const SHORTEST_US_PER_STREAM: u64 = 750;
-const SHORTEST_US_MAX: u64 = 50_000;
+const SHORTEST_US_FOR_STREAMS_MAX: u64 = 50_000;
+/// Each topic of a transaction is a request of its own, whatever the number of its records.
+const SHORTEST_US_PER_FURTHER_TOPIC: u64 = 5_000;
+const SHORTEST_US_MAX: u64 = 100_000;
 /// A fast stream competes with its transactions for the processor: each costs as much as five hundred records.
 const SHORTEST_US_PER_RECORD_AND_SECOND: f64 = 0.15;
 const SHORTEST_US_FOR_RECORDS_MAX: u64 = 12_000;
@@ -36,6 +39,8 @@ const RECORDS_PER_UNIT: f64 = 500.0;
 pub(crate) struct TransactionLoad {
     /// Number of the writer's streams that have messages every second, whether or not in this transaction.
     pub(crate) streams: usize,
+    /// The number of their topics.
+    pub(crate) topics: usize,
     /// The total rate of those streams.
     pub(crate) records_per_second: f64,
     pub(crate) partitions: usize,
@@ -45,9 +50,13 @@ pub(crate) struct TransactionLoad {
 impl TransactionLoad {
     /// Returns the interval below which the gain in latency is not worth the transactions.
     fn shortest_us(&self) -> u64 {
-        let for_streams = SHORTEST_US_PER_STREAM * self.streams as u64;
+        let for_streams = SHORTEST_US_FOR_STREAMS_MAX.min(SHORTEST_US_PER_STREAM * self.streams as u64);
+        let for_topics = SHORTEST_US_PER_FURTHER_TOPIC * self.topics.saturating_sub(1) as u64;
         let for_records = (SHORTEST_US_PER_RECORD_AND_SECOND * self.records_per_second) as u64;
-        for_streams.max(for_records.min(SHORTEST_US_FOR_RECORDS_MAX)).clamp(SHORTEST_US, SHORTEST_US_MAX)
+        for_streams
+            .max(for_topics)
+            .max(for_records.min(SHORTEST_US_FOR_RECORDS_MAX))
+            .clamp(SHORTEST_US, SHORTEST_US_MAX)
     }
 }
 
@@ -98,7 +107,7 @@ mod tests {
     use super::*;
 
     const ONE: TransactionLoad =
-        TransactionLoad { streams: 1, records_per_second: 5_000.0, partitions: 1, records: 10 };
+        TransactionLoad { streams: 1, topics: 1, records_per_second: 5_000.0, partitions: 1, records: 10 };
 
     /// Returns the interval after `times` transactions of `took_us` each.
     fn after(
@@ -131,10 +140,12 @@ mod tests {
     }
 
     #[test]
-    fn the_interval_grows_with_streams_and_rate_up_to_a_limit() {
+    fn the_interval_grows_with_streams_topics_and_rate_up_to_a_limit() {
         let unloaded = |load| after(&mut CommitInterval::default(), load, 5_000, 10, &mut 0);
         let streams = |streams| unloaded(TransactionLoad { streams, ..ONE });
-        assert_eq!([2, 40, 4_000].map(streams), [SHORTEST_US, 30_000, SHORTEST_US_MAX]);
+        assert_eq!([2, 40, 4_000].map(streams), [SHORTEST_US, 30_000, SHORTEST_US_FOR_STREAMS_MAX]);
+        let topics = |topics| unloaded(TransactionLoad { streams: topics, topics, ..ONE });
+        assert_eq!([1, 17, 400].map(topics), [SHORTEST_US, 80_000, SHORTEST_US_MAX]);
         let rate = |records_per_second| unloaded(TransactionLoad { records_per_second, ..ONE });
         assert_eq!([1e4, 4e4, 1e6].map(rate), [SHORTEST_US, 6_000, SHORTEST_US_FOR_RECORDS_MAX]);
     }

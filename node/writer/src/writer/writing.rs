@@ -132,11 +132,16 @@ impl Writer {
             offsets.iter().map(move |(partition, _)| (topic, partition))
         });
         let partitions = written_to.collect::<BTreeSet<_>>().len();
-        let rates = self.streams.values().map(|stream| stream.reporter.report().records_per_second);
-        let active = rates.filter(|rate| *rate >= 1.0);
-        let streams = active.clone().count();
-        let records_per_second = active.sum();
-        TransactionLoad { streams, records_per_second, partitions, records: self.sent.records }
+        let rates = self.streams.values().map(|stream| (stream.reporter.report().records_per_second, stream.topic()));
+        let (rates, topics): (Vec<f64>, BTreeSet<&str>) = rates.filter(|(rate, _)| *rate >= 1.0).unzip();
+        let records_per_second = rates.iter().sum();
+        TransactionLoad {
+            streams: rates.len(),
+            topics: topics.len(),
+            records_per_second,
+            partitions,
+            records: self.sent.records,
+        }
     }
 
     /// Handles a failed write. If the transaction was aborted, the streams not at fault retry with the same producer.
