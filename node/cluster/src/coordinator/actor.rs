@@ -42,8 +42,8 @@ use crate::{
 
 const LOG_TARGET: &str = "twinfeed_node::coordinator::actor";
 
-/// Interval between checks for silent nodes.
-const TICK: Duration = Duration::from_millis(50);
+/// A node without news reports this many times within `cluster.dead_after`.
+const REPORTS_PER_SILENCE: u64 = 6;
 /// Timeout for a probe.
 const PROBE_MS_MAX: u64 = 200;
 /// Maximum concurrent proposals: one node's writers. Each is a write to the leader's disk, which delays heartbeats.
@@ -53,7 +53,7 @@ const LEADER_NOT_REPORTING: &str =
     "is the leader but receives no reports from itself; check its load, its advertised address and its certificate";
 const INBOX_MAX: usize = 1_024;
 
-/// An input of the coordinator, other than ticks and Raft changes.
+/// An input of the coordinator, other than deadlines and Raft changes.
 #[derive(Debug)]
 pub(super) enum CoordinatorInput {
     Report { stream: u64, report: Arc<NodeReport>, suspects: Vec<NodeId> },
@@ -67,6 +67,8 @@ pub struct CoordinatorHandle {
     inbox: mpsc::Sender<CoordinatorInput>,
     view: watch::Receiver<ClusterView>,
     is_leader: watch::Receiver<bool>,
+    /// How long a node without news may wait between two reports.
+    pub(super) report_pause_ms: u64,
 }
 
 impl CoordinatorHandle {
@@ -124,8 +126,12 @@ pub fn coordinator(
     let (own_inbox, inbox) = mpsc::channel(INBOX_MAX);
     let view = watch::Sender::new(ClusterView::default());
     let is_leader = watch::Sender::new(false);
-    let handle =
-        CoordinatorHandle { inbox: own_inbox.clone(), view: view.subscribe(), is_leader: is_leader.subscribe() };
+    let handle = CoordinatorHandle {
+        inbox: own_inbox.clone(),
+        view: view.subscribe(),
+        is_leader: is_leader.subscribe(),
+        report_pause_ms: dead_after.as_millis() as u64 / REPORTS_PER_SILENCE,
+    };
     let coordinator = Coordinator {
         raft,
         spawner,
@@ -164,14 +170,17 @@ impl Coordinator {
 
     /// Runs until it is dropped.
     pub async fn run(mut self) {
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut status = self.raft.status();
         let mut state = self.raft.state();
+        // It may have become the leader before this job started.
+        status.mark_changed();
         loop {
+            let due_ms = self.failure_detector.next_timeout_ms().min(self.rounds.wake_at_ms());
+            let due_at = self.started_at + Duration::from_millis(due_ms);
+            let is_leader = *self.is_leader.borrow();
             tokio::select! {
                 Some(received) = self.inbox.recv() => self.handle_input(received),
-                _ = tick.tick() => {}
+                () = tokio::time::sleep_until(due_at.into()), if is_leader => {}
                 _ = status.changed() => {}
                 _ = state.changed() => self.rounds.want(),
             }

@@ -3,24 +3,24 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{
-    ids::NodeId,
-    report::{ClusterView, NodeReport, NodeView, SubscriptionReport, WriterReport},
-    task::TaskReports,
+use crate::{
+    health::differ_in_state,
+    model::{
+        ids::NodeId,
+        report::{ClusterView, NodeReport, NodeView, WriterReport},
+        task::TaskReports,
+    },
 };
 
 /// Maximum streams per node whose samples of differing messages are sent, at about 8 KiB each. The others send only
 /// the result of the comparison.
 const SAMPLED_STREAMS_MAX: usize = 500;
-/// A shorter wait is normal: for the next commit, or for the slower subscription.
-const LASTING_MS_MIN: u64 = 500;
-const REACHED_MS_MIN: u64 = 100;
 
 /// Minimum interval between sending counters, which change with every message and affect no decision. It grows with the
 /// number of streams, to at most 250 streams a second per receiver, but never beyond `COUNTS_LATEST`.
@@ -104,15 +104,35 @@ impl ReportChange {
     }
 }
 
-/// The reports of one node's streams and tasks as last sent to one receiver; None before the first message.
+/// One node's report as last sent to one receiver.
 #[derive(Debug, Default)]
-pub(super) struct ReportDeltaEncoder(Option<Streams>, TaskReports);
+pub(super) struct ReportDeltaEncoder {
+    /// `None` before the first message.
+    streams: Option<Streams>,
+    tasks: TaskReports,
+    /// The rest of the report.
+    head: NodeReport,
+    /// The last delta has changed something. One that has not need not be sent.
+    pub(super) has_news: bool,
+    /// The last shared report from which a delta was made.
+    compared: Weak<NodeReport>,
+}
 
 impl ReportDeltaEncoder {
+    /// Like [`Self::next_delta`], but does not compare the streams of the same report again.
+    fn next_shared_delta(&mut self, current: &Arc<NodeReport>, counts: bool) -> ReportChange {
+        let compared = std::mem::replace(&mut self.compared, Arc::downgrade(current));
+        if counts || !compared.ptr_eq(&self.compared) {
+            return self.next_delta(current, counts);
+        }
+        self.has_news = false;
+        let [gone, compared_as_before, tasks_gone] = Default::default();
+        ReportChange { whole: false, node: self.head.clone(), gone, compared_as_before, tasks_gone }
+    }
     /// Returns the next delta. Streams in which only counters changed are included only if `counts` is set.
     pub(super) fn next_delta(&mut self, current: &NodeReport, counts: bool) -> ReportChange {
-        let whole = self.0.is_none();
-        let reported = self.0.get_or_insert_default();
+        let whole = self.streams.is_none();
+        let reported = self.streams.get_or_insert_default();
         let (mut streams, gone) = diff_streams(reported, &current.streams, counts);
         gone.iter().for_each(|id| drop(reported.remove(id)));
         let before: Vec<_> = streams.iter().map(|(id, report)| reported.insert(id.clone(), report.clone())).collect();
@@ -133,11 +153,15 @@ impl ReportDeltaEncoder {
         let name = current.name.clone();
         let version = current.version.clone();
         let page = current.page.clone();
-        let changed = current.tasks.iter().filter(|(id, report)| self.1.get(*id) != Some(report));
-        let tasks = changed.map(|(id, report)| (id.clone(), report.clone())).collect();
-        let before = std::mem::replace(&mut self.1, current.tasks.clone());
-        let tasks_gone = before.into_keys().filter(|id| !current.tasks.contains_key(id)).collect();
-        let node = NodeReport { name, version, page, streams, tasks, ..*current };
+        let changed = current.tasks.iter().filter(|(id, report)| self.tasks.get(*id) != Some(report));
+        let tasks: TaskReports = changed.map(|(id, report)| (id.clone(), report.clone())).collect();
+        let before = std::mem::replace(&mut self.tasks, current.tasks.clone());
+        let tasks_gone: BTreeSet<String> = before.into_keys().filter(|id| !current.tasks.contains_key(id)).collect();
+        let head = NodeReport { name, version, page, streams: Streams::new(), tasks: TaskReports::new(), ..*current };
+        let has_same_parts = streams.is_empty() && gone.is_empty() && tasks.is_empty() && tasks_gone.is_empty();
+        self.has_news = whole || !has_same_parts || head != self.head;
+        self.head.clone_from(&head);
+        let node = NodeReport { streams, tasks, ..head };
         ReportChange { whole, node, gone, compared_as_before, tasks_gone }
     }
 }
@@ -153,7 +177,7 @@ fn diff_streams(reported: &Streams, current: &Streams, counts: bool) -> (Streams
     for (id, report) in current {
         gone.extend(std::iter::from_fn(|| reported.next_if(|(known, _)| *known < id)).map(|(id, _)| id.clone()));
         let is_known = reported.next_if(|(known, _)| *known == id).is_some_and(|(_, known)| {
-            Arc::ptr_eq(known, report) || if counts { known == report } else { decisive(known) == decisive(report) }
+            Arc::ptr_eq(known, report) || if counts { known == report } else { !differ_in_state(known, report) }
         });
         if !is_known {
             news.insert(id.clone(), report.clone());
@@ -161,68 +185,6 @@ fn diff_streams(reported: &Streams, current: &Streams, counts: bool) -> (Streams
     }
     gone.extend(reported.map(|(id, _)| id.clone()));
     (news, gone)
-}
-
-/// Returns the fields that decisions depend on, whose changes are sent at once: states, and waits long enough to
-/// matter. Counters change with every message, and short waits with every commit.
-fn decisive(report: &WriterReport) -> impl PartialEq + '_ {
-    let WriterReport {
-        role,
-        epoch,
-        revision,
-        subscription,
-        delivering,
-        standby,
-        aligned,
-        redundant,
-        covered,
-        lines,
-        comparison: _,
-        stand_in,
-        stalled_ms,
-        kafka_reached_ms,
-        kafka_connected,
-        needs_epoch,
-        failed,
-        trouble,
-        frames_received: _,
-        frames_deduplicated: _,
-        discarded: _,
-        records_committed: _,
-        records_per_second: _,
-        unacked_records,
-        retained_frames,
-        spilled_bytes,
-        latency_p50_ms: _,
-        latency_p99_ms: _,
-        tally: _,
-    } = report;
-    // Sent at 0.5 s, 1 s, 2 s, 4 s and so on; otherwise a long wait would be a change in every report.
-    let lasting = |ms: u64| (ms / LASTING_MS_MIN).checked_ilog2();
-    let reached = (kafka_reached_ms / REACHED_MS_MIN).checked_ilog2();
-    // Pending records matter only once the subscription is disconnected.
-    let holds = !subscription.connected && unacked_records + retained_frames > 0;
-    (
-        (role, epoch, revision, standby, needs_epoch, failed, trouble),
-        (connection(subscription), holds, *spilled_bytes > 0),
-        stand_in.as_ref().map(|stand_in| (connection(&stand_in.subscription), stand_in.aligned, stand_in.covers)),
-        (delivering, aligned, redundant, covered, kafka_connected, lasting(*stalled_ms), reached),
-        (lines.idle, lasting(lines.own_behind_ms), lasting(lines.standby_behind_ms)),
-    )
-}
-
-fn connection(subscription: &SubscriptionReport) -> impl PartialEq + '_ {
-    let SubscriptionReport {
-        connected,
-        connected_since_ms,
-        reconnects,
-        last_error,
-        url,
-        last_message_ms: _,
-        keep_alives: _,
-        gave_up,
-    } = subscription;
-    (connected, connected_since_ms, reconnects, last_error, url, gave_up)
 }
 
 /// The delta between two consecutive cluster views.
@@ -260,6 +222,10 @@ impl ViewChange {
 pub(super) struct ViewDeltaEncoder {
     nodes: BTreeMap<NodeId, ReportDeltaEncoder>,
     pace: CountsPace,
+    /// The leader, and whether each member is up.
+    liveness: (NodeId, Vec<(NodeId, bool)>),
+    /// The last delta has changed more than the times since the last contacts.
+    pub(super) has_news: bool,
 }
 
 impl ViewDeltaEncoder {
@@ -268,10 +234,14 @@ impl ViewDeltaEncoder {
         self.nodes.retain(|id, _| current.nodes.contains_key(id));
         let counts = self.pace.is_due(current.nodes.values().map(|node| node.report.streams.len()).sum());
         let change = |(id, node): (&NodeId, &NodeView)| {
-            let report = self.nodes.entry(*id).or_default().next_delta(&node.report, counts);
+            let report = self.nodes.entry(*id).or_default().next_shared_delta(&node.report, counts);
             (*id, NodeChange { up: node.up, last_contact_ms: node.last_contact_ms, report })
         };
-        ViewChange { leader: current.leader, nodes: current.nodes.iter().map(change).collect() }
+        let nodes = current.nodes.iter().map(change).collect();
+        let liveness = (current.leader, current.nodes.iter().map(|(id, node)| (*id, node.up)).collect());
+        self.has_news = liveness != self.liveness || self.nodes.values().any(|node| node.has_news);
+        self.liveness = liveness;
+        ViewChange { leader: current.leader, nodes }
     }
 }
 
@@ -406,7 +376,7 @@ mod tests {
             (waiting(0, 0, false), true),
             (waiting(0, 0, true), true),
             (waiting(5, 40, true), false),
-            (waiting(5, LASTING_MS_MIN, true), true),
+            (waiting(5, 500, true), true),
             (waiting(0, 0, true), true),
         ] {
             assert_eq!(!reported(&teller.next_delta(&now, false)).is_empty(), is_reported, "{now:?}");

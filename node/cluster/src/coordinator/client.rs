@@ -1,5 +1,6 @@
-//! The client end of a node's presence stream to the leader. It sends report deltas several times a second, and at once
-//! on a suspected failure or an event, and receives the leader's view. Each end sends the events that the other lacks.
+//! The client end of a node's presence stream to the leader. It sends what has changed in its report, at once on a
+//! suspected failure or an event, and otherwise as often as the leader needs a sign of life. It receives the leader's view.
+//! Each end sends the events that the other lacks.
 
 use std::time::Duration;
 
@@ -34,6 +35,7 @@ use crate::{
 
 const LOG_TARGET: &str = "twinfeed_node::coordinator::client";
 
+/// Interval at which the reports of streams and tasks are checked for changes.
 const REPORT_EVERY: Duration = Duration::from_millis(100);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_millis(50);
@@ -130,14 +132,26 @@ async fn session(
         .map_err(|_| Status::deadline_exceeded("the leader did not respond"))?;
     let mut views = answer?.into_inner();
     first?;
-    let mut tick = tokio::time::interval(REPORT_EVERY);
+    let mut tasks = tasks.clone();
     let mut raft = local.raft.status();
     let mut added = local.events.added();
     let mut assembler = ChunkAssembler::default();
     let mut received_at = Instant::now();
-    let mut sent_at = Instant::now();
+    let mut checked_at = Instant::now();
+    // Streams and tasks do not announce their changes. A node without any has nothing to check.
+    let mut may_have_news = true;
     loop {
         let mut suspects = Vec::new();
+        let soonest = checked_at + REPORT_EVERY;
+        let check_at = if may_have_news { soonest } else { soonest.max(sender.sent_at + sender.pause_max) };
+        let roles_changed = async {
+            tokio::select! {
+                Ok(()) = local.streams.changed() => {}
+                Ok(()) = tasks.changed() => {}
+                Ok(()) = local.leaving.changed() => {}
+                else => std::future::pending().await,
+            }
+        };
         tokio::select! {
             view = views.message() => match view? {
                 Some(view) => {
@@ -154,19 +168,26 @@ async fn session(
                 if changed.is_err() || now.is_some_and(|now| now != leader) {
                     return Ok(());
                 }
+                may_have_news = true;
+                continue;
+            }
+            () = roles_changed, if !may_have_news => {
+                may_have_news = true;
                 continue;
             }
             () = tokio::time::sleep_until(received_at + LEADER_SILENT_MAX) => {
                 return Err(Status::deadline_exceeded("the leader stopped sending updates"));
             }
-            _ = tick.tick() => {}
+            () = tokio::time::sleep_until(check_at) => {}
             Some(suspect) = local.suspects.recv() => suspects.push(suspect),
-            () = wait_for_events(&mut added, sent_at) => {}
+            () = wait_for_events(&mut added, sender.sent_at) => {}
         }
+        checked_at = Instant::now();
+        may_have_news = !local.streams.borrow().is_empty();
+        may_have_news |= !tasks.borrow().is_empty();
         if local.pulse.has_stopped() {
             continue;
         }
-        sent_at = Instant::now();
         timeout(LEADER_SILENT_MAX, sender.send_report(local, suspects))
             .await
             .map_err(|_| Status::unavailable("the leader is not accepting reports"))??;
@@ -182,13 +203,26 @@ struct PresenceSender {
     tasks: watch::Receiver<TaskReports>,
     /// The events that the leader has; None until its first message.
     events: Option<EventWatermarks>,
+    sent_at: Instant,
+    /// The longest pause between two reports that the leader accepts.
+    pause_max: Duration,
 }
 
 impl PresenceSender {
     fn new(out: mpsc::Sender<PresenceReport>, envelope: Envelope, tasks: watch::Receiver<TaskReports>) -> Self {
-        Self { out, envelope, report: ReportDeltaEncoder::default(), pace: CountsPace::default(), tasks, events: None }
+        Self {
+            out,
+            envelope,
+            report: ReportDeltaEncoder::default(),
+            pace: CountsPace::default(),
+            tasks,
+            events: None,
+            sent_at: Instant::now(),
+            pause_max: Duration::ZERO,
+        }
     }
 
+    /// Sends a report if there is news, or if the next check would be too late for the leader.
     async fn send_report(&mut self, local: &PresenceClient, suspects: Vec<NodeId>) -> Result<(), Status> {
         let report = local.report(&self.tasks);
         let counts = self.pace.is_due(report.streams.len());
@@ -202,6 +236,11 @@ impl PresenceSender {
             through: local.events.through(),
             events: events.into_iter().map(|event| (*event).clone()).collect(),
         };
+        let has_news = self.report.has_news || !reported.suspects.is_empty() || !reported.events.is_empty();
+        if !has_news && self.sent_at.elapsed() + REPORT_EVERY < self.pause_max {
+            return Ok(());
+        }
+        self.sent_at = Instant::now();
         let body = serde_json::to_vec(&reported).map_err(|error| Status::internal(error.to_string()))?;
         for (body, more) in chunks::split(body) {
             let report = PresenceReport { envelope: Some(self.envelope.clone()), body, more };
@@ -246,6 +285,7 @@ impl PresenceClient {
             return Err(Status::internal("an update from the leader depends on an earlier one that was not received"));
         }
         update.events.into_iter().for_each(|event| self.events.receive(event));
+        sender.pause_max = Duration::from_millis(update.report_pause_ms.unwrap_or(0));
         let is_first = sender.events.is_none();
         sender.events.get_or_insert_default().join(&update.through);
         Ok(is_first)

@@ -33,7 +33,7 @@ pub(super) struct FailureDetector {
     ticked_at_ms: u64,
 }
 
-/// A longer interval between checks means that the leader itself was frozen; it checks every 50 ms.
+/// A longer interval between checks means that the leader itself was frozen; it checks at least every 250 ms.
 const TICK_GAP_MS_MAX: u64 = 500;
 /// A node counts as dead after this multiple of `dead_after`.
 const DEAD_SILENCES: u64 = 2;
@@ -124,6 +124,13 @@ impl FailureDetector {
         }
     }
 
+    /// Returns the first time after the last [`Self::tick`] at which silence alone changes the liveness of a node.
+    pub(super) fn next_timeout_ms(&self) -> u64 {
+        let limits = [self.silent_ms_max, self.silent_ms_max.saturating_mul(DEAD_SILENCES)];
+        let timeouts = self.nodes.values().flat_map(|node| limits.map(|ms| node.reported_at_ms.saturating_add(ms) + 1));
+        timeouts.filter(|at_ms| *at_ms > self.ticked_at_ms).min().unwrap_or(u64::MAX)
+    }
+
     /// Returns whether the node is up.
     pub(super) fn is_up(&self, id: NodeId, now_ms: u64) -> bool {
         self.liveness(id, now_ms) == Liveness::Up
@@ -189,6 +196,17 @@ mod tests {
         health.probed(3, ProbeResult::Alive);
         assert!(health.is_up(3, 1_000 + SILENT_MAX_MS));
         assert_eq!(health.liveness(3, 1_001 + SILENT_MAX_MS), Liveness::Silent);
+    }
+
+    #[test]
+    fn each_timeout_is_announced_for_the_millisecond_in_which_it_changes_the_liveness() {
+        let mut health = leading();
+        for (before, after) in [(Liveness::Up, Liveness::Silent), (Liveness::Silent, Liveness::Dead)] {
+            let at_ms = health.next_timeout_ms();
+            assert_eq!([health.liveness(2, at_ms - 1), health.liveness(2, at_ms)], [before, after]);
+            (health.ticked_at_ms..=at_ms).for_each(|now_ms| health.tick(now_ms));
+        }
+        assert_eq!(health.next_timeout_ms(), u64::MAX);
     }
 
     #[test]

@@ -87,6 +87,9 @@ struct LeaderUpdate {
     /// The events that the leader already has. A node sends any that it has beyond these.
     through: EventWatermarks,
     events: Vec<NumberedEvent>,
+    /// How long a node without news may wait between two reports. An older leader does not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    report_pause_ms: Option<u64>,
 }
 
 #[cfg(test)]

@@ -118,7 +118,12 @@ fn report_and_bulletin_are_golden() {
     };
     let node = NodeView { report: Arc::new(report), up: true, last_contact_ms: 6 };
     let view = ClusterView { leader: 1, nodes: [(1, node)].into() };
-    let update = LeaderUpdate { view: ViewDeltaEncoder::default().next_delta(&view), through, events: events() };
+    let update = LeaderUpdate {
+        view: ViewDeltaEncoder::default().next_delta(&view),
+        through,
+        events: events(),
+        report_pause_ms: None,
+    };
     let written = [serde_json::to_string(&reported).unwrap(), serde_json::to_string(&update).unwrap()];
     let golden: Vec<&str> = GOLDEN.lines().collect();
     assert_eq!(written.each_ref().map(String::as_str), golden[..]);
@@ -135,4 +140,28 @@ fn make_before_break_is_sent_under_its_name_and_is_false_when_absent() {
     let mut sent = serde_json::to_value(&report).unwrap();
     assert_eq!(sent.as_object_mut().unwrap().remove("make_before_break"), Some(true.into()));
     assert_eq!(serde_json::from_value::<NodeReport>(sent).unwrap(), NodeReport::default());
+}
+
+#[test]
+fn only_a_change_is_news_and_the_time_since_the_last_contact_is_none() {
+    let mut node = NodeView { report: Arc::default(), up: true, last_contact_ms: 0 };
+    let mut encoder = ViewDeltaEncoder::default();
+    let mut is_news = |node: &NodeView| {
+        encoder.next_delta(&ClusterView { leader: 1, nodes: [(1, node.clone())].into() });
+        encoder.has_news
+    };
+    let changes: [fn(&mut NodeView); 6] = [
+        |_| {},
+        |node| node.up = false,
+        |node| Arc::make_mut(&mut node.report).leaving = true,
+        |node| Arc::make_mut(&mut node.report).applied_index = 9,
+        |node| Arc::make_mut(&mut node.report).streams = [("c".to_owned(), Arc::new(stream()))].into(),
+        |node| Arc::make_mut(&mut node.report).streams.clear(),
+    ];
+    for change in changes {
+        change(&mut node);
+        assert!(is_news(&node));
+        node.last_contact_ms += 100;
+        assert!(!is_news(&node));
+    }
 }

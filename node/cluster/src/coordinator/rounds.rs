@@ -5,6 +5,8 @@ use crate::{control::Liveness, model::ids::NodeId};
 
 /// The pause between rounds is this multiple of the last round's duration.
 const REST_SHARE: u64 = 5;
+/// Interval at which a round that leaves work to do is repeated, if no input arrives sooner.
+const REPEAT_MS: u64 = 50;
 /// Maximum pause, also used when nothing has changed. A timeout may be noticed this much later.
 const REST_MS_MAX: u64 = 250;
 
@@ -23,10 +25,18 @@ impl Rounds {
         self.has_work = true;
     }
 
+    /// Returns when to start the next round, if no input arrives before.
+    pub(super) fn wake_at_ms(&self) -> u64 {
+        self.due_ms().max(self.ended_ms + REPEAT_MS)
+    }
+
+    fn due_ms(&self) -> u64 {
+        self.ended_ms + if self.has_work { self.rest_ms } else { REST_MS_MAX }
+    }
+
     /// Returns whether a round starts now. A change in liveness starts one at once.
     pub(super) fn begins(&mut self, liveness: Vec<(NodeId, Liveness)>, now_ms: u64) -> bool {
-        let rest_ms = if self.has_work { self.rest_ms } else { REST_MS_MAX };
-        let is_due = liveness != self.liveness || now_ms >= self.ended_ms + rest_ms;
+        let is_due = liveness != self.liveness || now_ms >= self.due_ms();
         if is_due {
             self.liveness = liveness;
             self.has_work = false;

@@ -11,7 +11,7 @@ use std::{
 
 use tokio::{
     sync::{mpsc, watch},
-    time::{Instant, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 use tokio_stream::{Stream, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
@@ -26,6 +26,7 @@ use super::{
     wait_for_events,
 };
 use crate::{
+    clock::next_multiple,
     events::EventLog,
     health::NO_LEADER,
     model::{event::EventWatermarks, ids::NodeId, report::NodeReport},
@@ -36,8 +37,10 @@ use crate::{
 
 const LOG_TARGET: &str = "twinfeed_node::coordinator::server";
 
-/// Interval between the leader's messages to a node, apart from those for events.
+/// Interval between the leader's messages to a node, apart from those for events. Of those without news, this many in a
+/// row are left out. A node reconnects after 1.5 s without a message.
 const BULLETIN_EVERY: Duration = Duration::from_millis(200);
+const BULLETINS_SKIPPED_MAX: u32 = 2;
 /// Timeout for the first report of a stream.
 const FIRST_REPORT_WITHIN: Duration = Duration::from_secs(2);
 /// Maximum number of messages queued for a node.
@@ -186,15 +189,17 @@ impl PresenceSession {
     /// Sends view deltas at intervals, and events at once, for as long as this node is the leader.
     async fn announce(&self, out: &mpsc::Sender<Result<PresenceView, Status>>, mut sent: EventWatermarks) {
         let mut added = self.events.added();
-        let mut tick = tokio::time::interval(BULLETIN_EVERY);
+        let mut due_at = Instant::now();
+        let mut skipped = 0;
+        let mut had_quorum = true;
         let mut reported_view = ViewDeltaEncoder::default();
         let mut sent_at = Instant::now();
         loop {
             tokio::select! {
-                _ = tick.tick() => {}
+                // All sessions have the same phase, and so share a wake-up.
+                () = sleep_until(due_at) => due_at = next_multiple(BULLETIN_EVERY, Instant::now().into_std()).into(),
                 () = wait_for_events(&mut added, sent_at) => {}
             }
-            sent_at = Instant::now();
             // Events that do not fit into one message follow at once.
             loop {
                 if !self.coordinator.leads() {
@@ -205,10 +210,18 @@ impl PresenceSession {
                 let events = events.into_iter().map(|event| (*event).clone()).collect();
                 let mut view = self.coordinator.view_delta(&mut reported_view);
                 // Without a quorum this node may have been replaced, which the followers that it still reaches cannot tell.
-                if self.raft.borrow().leader.is_none() {
+                let has_quorum = self.raft.borrow().leader.is_some();
+                if !has_quorum {
                     view.leader = NO_LEADER;
                 }
-                let update = LeaderUpdate { view, through: self.events.through(), events };
+                let has_news = std::mem::replace(&mut had_quorum, has_quorum) != has_quorum || reported_view.has_news;
+                if !more && !has_news && skipped < BULLETINS_SKIPPED_MAX {
+                    skipped += 1;
+                    break;
+                }
+                (skipped, sent_at) = (0, Instant::now());
+                let report_pause_ms = Some(self.coordinator.report_pause_ms);
+                let update = LeaderUpdate { view, through: self.events.through(), events, report_pause_ms };
                 if !send(out, &update).await {
                     return;
                 }

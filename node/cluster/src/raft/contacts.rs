@@ -52,7 +52,12 @@ impl Contacts {
     }
 
     pub(super) fn has_leader_contact(&self, within: Duration) -> bool {
-        self.leader_contact_at.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|at| at.elapsed() < within)
+        self.leader_silence() < within
+    }
+
+    /// Returns for how long this node has not heard from a leader.
+    pub(super) fn leader_silence(&self) -> Duration {
+        self.leader_contact_at.lock().unwrap_or_else(PoisonError::into_inner).map_or(Duration::MAX, |at| at.elapsed())
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Contact>> {

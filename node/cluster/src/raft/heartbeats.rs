@@ -33,8 +33,11 @@ impl Member {
         let mut tick = interval(beat);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut metrics = self.raft.metrics();
+        let mut role = self.raft.server_metrics();
         let mut ran_at = Instant::now();
         loop {
+            // An error means that Raft has stopped, which the metrics below show too.
+            let _ = role.wait_for(|role| role.state == ServerState::Leader).await.map(drop);
             tick.tick().await;
             let vote = {
                 // The core publishes its metrics in each turn of its loop.

@@ -59,9 +59,12 @@ impl Member {
             let is_needed = || !self.leads() && !self.network.contacts.has_leader_contact(election_delay);
             let may_stand = is_needed() && self.poll_voters(election_delay).await && is_needed();
             self.raft.runtime_config().elect(may_stand && !self.is_silent.load(Ordering::Relaxed));
+            // No election can be needed before the leader has been silent for a lease.
+            let silence = if self.leads() { Duration::ZERO } else { self.network.contacts.leader_silence() };
+            let pause = lease.checked_sub(silence).unwrap_or(beat);
             let slept_at = Instant::now();
-            sleep(beat).await;
-            delays.note(Instant::now(), slept_at.elapsed().saturating_sub(beat));
+            sleep(pause).await;
+            delays.note(Instant::now(), slept_at.elapsed().saturating_sub(pause));
         }
     }
 
