@@ -259,7 +259,8 @@ async fn start(
     let kafka = kafka_options(&settings);
     let task_settings = task_settings(&settings, prepared);
     let tasks = TaskWorker::new(raft.clone(), task_settings, spawner.clone());
-    let worker = Worker::new(raft.clone(), settings, spawner.clone(), registry.clone(), suspect);
+    let worker = Worker::new(raft.clone(), settings, spawner.clone(), registry.clone(), suspect)
+        .rebalancing(config.cluster.rebalance);
     let local = PresenceClient {
         raft: raft.clone(),
         name: config.name.clone(),

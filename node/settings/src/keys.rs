@@ -148,7 +148,7 @@ pub(super) const KEYS: [Key; 57] = [
         path: "cluster.rebalance",
         shape: Shape::OneOf(&["true", "false"]),
         default: "true",
-        doc: "Whether writers are moved to even out the load after restarts and when a node joins. The leader's value applies, so set it on every node. Takeovers, drains and failovers do not depend on it.",
+        doc: "Whether writers are moved to even out the load after restarts and when a node joins, and merged or split as their load changes. Set it on every node. Takeovers, drains and failovers do not depend on it.",
     },
     Key {
         path: "listen.internal",

@@ -9,8 +9,10 @@ use crate::{
     supervise::JobError,
 };
 
-/// Interval between two proofs that the log is applied. Each costs the leader one round of heartbeats.
+/// Interval between two proofs that the log is applied. Each costs the leader one round of heartbeats, so this many in a
+/// row are left out while the Raft status is unchanged and the leader is in contact.
 const CONFIRM_EVERY: Duration = Duration::from_secs(1);
+const PROOFS_SKIPPED_MAX: usize = 4;
 /// Pause after a failed proof, so that a starting node is ready soon after it has caught up.
 const RETRY: Duration = Duration::from_millis(100);
 const BEHIND: &str = "no leader has confirmed that this node has applied the Raft log";
@@ -41,10 +43,14 @@ pub(super) fn follow(raft: RaftHandle, ready: &Checks) -> impl Future<Output = R
                 applied.set(is_current, BEHIND);
                 member.set(!raft.is_removed(), REMOVED);
                 let mut status = raft.status();
-                let leaderless = async { drop(status.wait_for(|now| now.leader.is_none()).await) };
+                let proven = status.borrow().clone();
                 tokio::time::sleep(RETRY).await;
-                if is_current {
-                    let _ = tokio::time::timeout(CONFIRM_EVERY, leaderless).await;
+                for _ in (0..=PROOFS_SKIPPED_MAX).filter(|_| is_current) {
+                    let leaderless = async { drop(status.wait_for(|now| now.leader.is_none()).await) };
+                    let is_led = tokio::time::timeout(CONFIRM_EVERY, leaderless).await.is_err();
+                    if !is_led || *status.borrow() != proven || !raft.is_in_contact() {
+                        break;
+                    }
                 }
             }
         };

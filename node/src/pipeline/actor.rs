@@ -15,6 +15,7 @@ mod traffic;
 use std::{
     collections::BTreeMap,
     pin::pin,
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 
@@ -69,6 +70,9 @@ const LOOKUPS_MAX: usize = 2;
 /// Timeout for a stopping owner to commit its pending messages.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 
+/// The instant from which the times of streams and marks count. All writers share it, because streams move between them.
+static CLOCK_ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+
 /// A topic lookup in progress. Yields the reader that it used and the result.
 type PendingTopicLookup = BoxFuture<'static, (Option<SharedTailReader>, LookupResult)>;
 /// The result of a backfill request for a stream's missing messages.
@@ -111,7 +115,6 @@ pub(super) struct WriterActor {
     settling: BTreeMap<StreamId, oneshot::Sender<()>>,
     writing: Pending<WriteResult>,
     kafka_probe: Pending<bool>,
-    started_at: Instant,
 }
 
 impl WriterActor {
@@ -152,7 +155,6 @@ impl WriterActor {
             settling: BTreeMap::new(),
             writing: None,
             kafka_probe: None,
-            started_at: Instant::now(),
         }
     }
 
@@ -219,11 +221,11 @@ impl WriterActor {
     }
 
     fn now(&self) -> Now {
-        Now { us: self.started_at.elapsed().as_micros() as u64, wall_ns: wall_ns() }
+        Now { us: CLOCK_ORIGIN.elapsed().as_micros() as u64, wall_ns: wall_ns() }
     }
 
     fn flush_at(&self) -> Option<Instant> {
-        self.writer.flush_at_us().map(|at_us| self.started_at + Duration::from_micros(at_us))
+        self.writer.flush_at_us().map(|at_us| *CLOCK_ORIGIN + Duration::from_micros(at_us))
     }
 
     fn step(&mut self, input: Input) {
@@ -300,6 +302,7 @@ impl WriterActor {
                     }
                 }
                 self.update_warm_targets();
+                self.adjust_pace();
             }
             Output::WarmUp => self.warm_up = WarmUp::begin(&self.options),
             Output::Write(batches) => {
@@ -493,7 +496,6 @@ impl WriterActor {
     }
 
     fn tick(&mut self) {
-        self.adjust_pace();
         // An owner's request for a frame must not wait for as long as its acks may.
         self.relay_send_at.take_if(|_| matches!(self.relay, Some(RelayEnd::Standby(_))));
         for stream in self.stream_table.overdue(Instant::now()) {
@@ -513,7 +515,7 @@ impl WriterActor {
         for id in due {
             self.announce_if_idle(id);
             self.tick_archive(id);
-            self.stream_table.publish_one(id, &self.writer);
+            self.stream_table.publish_checked(id, &self.writer);
             self.stream_table.announce_commits(id, &mut self.writer);
         }
         self.tick_snapshots();

@@ -156,6 +156,15 @@ impl FeedConnections {
         }
     }
 
+    /// Takes over the connections that [`Self::split_off`] has returned.
+    pub(super) fn absorb(&mut self, mut split: Self) {
+        split.set_read_period(self.read_period);
+        self.connections.append(&mut split.connections);
+        self.events.extend(split.events);
+        self.opened = self.opened.max(split.opened);
+        self.blocked.append(&mut split.blocked);
+    }
+
     pub(super) fn set_read_period(&mut self, period: Duration) {
         if std::mem::replace(&mut self.read_period, period) != period {
             self.connections.values().for_each(|connection| connection.read_period.set(period));

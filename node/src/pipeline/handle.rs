@@ -38,6 +38,7 @@ pub(super) enum WriterCommand {
     Discard(StreamId),
     Hold { stream: StreamId, settled: Option<oneshot::Sender<()>> },
     SplitOff { stream: StreamId, new: Box<WriterActor>, reply: oneshot::Sender<Box<WriterActor>> },
+    Absorb(Box<WriterActor>),
     Reach(Box<kafka::Options>),
 }
 
@@ -132,19 +133,18 @@ impl WriterHandle {
         self.send(WriterCommand::Hold { stream, settled: None }).await;
     }
 
-    /// Moves a stream to a new writer with the same role, and returns that as [`start`] does. `None` if this writer has
-    /// ended.
-    pub(crate) async fn split_off(
-        &self,
-        stream: StreamId,
-        options: WriterOptions,
-        role: Role,
-    ) -> Option<(Self, impl Future<Output = ()> + Send + use<>)> {
+    /// Takes a stream out of the writer, for a writer with these options and this role. `None` if this writer has ended.
+    pub(crate) async fn split_off(&self, stream: StreamId, options: WriterOptions, role: Role) -> Option<SplitStream> {
         let (handle, new) = create(options, role);
         let (reply, moved) = oneshot::channel();
         handle.set_cluster_version(self.cluster_version.0.load(Ordering::Relaxed));
         self.send(WriterCommand::SplitOff { stream, new: Box::new(new), reply }).await;
-        Some((handle, moved.await.ok()?.run(Vec::new())))
+        Some(SplitStream { handle, actor: moved.await.ok()? })
+    }
+
+    /// Adds a stream that has left another writer of this node, in which it had this writer's role.
+    pub(crate) async fn absorb(&self, stream: SplitStream) {
+        self.send(WriterCommand::Absorb(stream.actor)).await;
     }
 
     async fn send(&self, command: WriterCommand) {
@@ -159,6 +159,19 @@ impl WriterHandle {
     /// Asks the writer to drain and end; its job ends within seconds.
     pub fn stop(&self) {
         self.cancel.cancel();
+    }
+}
+
+/// A stream between two writers, with its state and its open connections.
+pub(crate) struct SplitStream {
+    handle: WriterHandle,
+    actor: Box<WriterActor>,
+}
+
+impl SplitStream {
+    /// Gives the stream a new writer, and returns that as [`start`] does.
+    pub(crate) fn start(self) -> (WriterHandle, impl Future<Output = ()> + Send) {
+        (self.handle, self.actor.run(Vec::new()))
     }
 }
 

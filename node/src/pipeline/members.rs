@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     feed,
+    health::differ_in_state,
     kafka::{self, Batch, Conversion, SequenceCoverage, Target},
     model::{ids::StreamId, report::WriterReport},
     records::marks::RecordMarks,
@@ -30,6 +31,9 @@ use crate::{
 /// stream above [`STREAMS_CHECKED_EVERY_TICK_MAX`] streams: a check costs as much as about ten messages, and each stream has few.
 const IDLE_CHECK_TICKS: u32 = 4;
 const STREAMS_CHECKED_EVERY_TICK_MAX: usize = 8;
+/// With that many streams, a report in which only counters have changed is published once in this many ticks. Every
+/// published report is copied here, and compared on its way to each node.
+const COUNTERS_TICKS: u32 = 20;
 /// The number of commits that a connection may fall behind before their messages get no answer.
 const UNANSWERED_COMMITS_MAX: usize = 1_024;
 
@@ -57,6 +61,8 @@ struct StreamEntry {
     leaves_by: Option<Instant>,
     /// Traffic has arrived since the last tick.
     is_touched: bool,
+    /// The tick in which a check last published the report.
+    published_tick: u32,
 }
 
 struct SessionChannels {
@@ -128,6 +134,7 @@ impl StreamTable {
             options,
             leaves_by: None,
             is_touched: true,
+            published_tick: self.ticks,
         };
         self.streams.insert(id, Box::new(member));
     }
@@ -174,6 +181,13 @@ impl StreamTable {
             retargeted: self.retargeted.take(&id).into_iter().collect(),
             ..Self::new(self.role)
         }
+    }
+
+    /// Takes over the streams that [`Self::split_off`] has returned.
+    pub(super) fn absorb(&mut self, mut split: Self) {
+        self.streams.append(&mut split.streams);
+        self.arriving.append(&mut split.arriving);
+        self.retargeted.append(&mut split.retargeted);
     }
 
     /// Returns the connector's name and its subscription.
@@ -347,6 +361,19 @@ impl StreamTable {
 
     pub(super) fn publish(&self, writer: &Writer) {
         self.streams.keys().for_each(|id| self.publish_one(*id, writer));
+    }
+
+    /// Publishes the report of a stream that has just been checked, unless only its counters have changed and can wait.
+    pub(super) fn publish_checked(&mut self, id: StreamId, writer: &Writer) {
+        let are_few = self.streams.len() <= STREAMS_CHECKED_EVERY_TICK_MAX;
+        let (Some(member), Some(report)) = (self.streams.get_mut(&id), writer.report(id)) else { return };
+        let is_due = are_few
+            || member.shared.report.is_some()
+            || self.ticks.wrapping_sub(member.published_tick) >= COUNTERS_TICKS;
+        if is_due || differ_in_state(&member.options.report.borrow(), report) {
+            member.published_tick = self.ticks;
+            self.publish_one(id, writer);
+        }
     }
 
     pub(super) fn publish_one(&self, id: StreamId, writer: &Writer) {

@@ -30,6 +30,7 @@ mod topic_change;
 mod warm_up;
 
 pub use crate::deprecated::pipeline::*;
+pub(crate) use handle::SplitStream;
 pub use handle::{WriterHandle, start, start_with_policies};
 pub use options::{EventSink, StreamOptions, StreamSetup, WriterOptions};
 pub use producer_init::{Confirm, ConfirmError};

@@ -12,7 +12,7 @@ use crate::{clock::next_multiple, feed::READ_PERIOD};
 /// Each relay send costs one message per stream, so its period grows with the number of streams. All periods divide each
 /// other and share their phase, so that the writers of a node wake up together.
 const RELAY_PERIODS: [(usize, Duration); 3] =
-    [(32, Duration::from_millis(100)), (3, Duration::from_millis(50)), (0, Duration::from_millis(25))];
+    [(8, Duration::from_millis(100)), (3, Duration::from_millis(50)), (0, Duration::from_millis(25))];
 /// The relay period if a server waits for answers, or sends each message on one connection only.
 const INTERACTIVE_RELAY_PERIOD: Duration = Duration::from_millis(5);
 /// Bounds the error of a standby's receive times, and how long a takeover waits for unread frames.

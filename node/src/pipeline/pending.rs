@@ -5,6 +5,9 @@ use std::{
     pin::Pin,
     time::{Duration, Instant},
 };
+use tokio_stream::StreamMap;
+
+use crate::model::ids::StreamId;
 
 /// Work in the background, at most one of its kind.
 pub(super) type Pending<T> = Option<Pin<Box<dyn Future<Output = T> + Send>>>;
@@ -46,6 +49,12 @@ impl Alarm {
         }
         self.timer.as_mut().await;
     }
+}
+
+/// Removes and returns all entries of a map, which has no such method of its own.
+pub(super) fn take_all<S>(map: &mut StreamMap<StreamId, S>) -> Vec<(StreamId, S)> {
+    let ids: Vec<StreamId> = map.keys().copied().collect();
+    ids.into_iter().filter_map(|id| Some((id, map.remove(&id)?))).collect()
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 use tokio_stream::{StreamMap, wrappers::UnboundedReceiverStream};
 use twinfeed_writer::{Input, SpillRequest, SpillResult};
 
+use super::pending::take_all;
 use crate::{
     model::ids::StreamId,
     spill::{SpillHandle, SpillStore},
@@ -40,6 +41,11 @@ impl WriterSpills {
             handles: self.handles.remove_entry(&stream).into_iter().collect(),
             results: self.results.remove(&stream).map(|results| (stream, results)).into_iter().collect(),
         }
+    }
+
+    pub(super) fn absorb(&mut self, mut split: Self) {
+        self.handles.append(&mut split.handles);
+        self.results.extend(take_all(&mut split.results));
     }
 
     pub(super) fn submit(&mut self, stream: StreamId, request: SpillRequest) {

@@ -6,6 +6,7 @@
 mod gather;
 mod history;
 mod moves;
+mod regrouping;
 mod restart_backoff;
 mod running;
 mod schemas;
@@ -23,10 +24,17 @@ use tokio_util::sync::CancellationToken;
 use twinfeed_wire::TrafficCounters;
 
 pub use self::start::Settings;
-use self::{history::History, moves::Moves, restart_backoff::RestartSchedule, running::RunningWriter};
+use self::{
+    history::History,
+    moves::Moves,
+    regrouping::{OwnedWriter, Regrouping},
+    restart_backoff::RestartSchedule,
+    running::RunningWriter,
+};
 use crate::{
     control::{self, RoleChange, RoleSpec, State},
     model::{
+        connector::Connector,
         ids::{Epoch, NodeId, WriterId},
         report::{Role, StreamReports},
     },
@@ -36,7 +44,7 @@ use crate::{
     supervise::{JobError, JobHandle, Spawner},
 };
 
-/// Interval for checking for writers whose job ended unexpectedly, and for those whose restart delay is over.
+/// Interval for measuring the load, and for checking for writers whose job ended unexpectedly or whose restart delay is over.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The worker of this node.
@@ -56,6 +64,8 @@ pub struct Worker {
     backoff: RestartSchedule,
     history: History,
     moves: Moves,
+    /// `None` if writers do not follow their load.
+    regrouping: Option<Regrouping>,
     /// Traffic of the relay sessions that this node has opened.
     relayed: Arc<TrafficCounters>,
     relay_connections: relay::RelayConnections,
@@ -92,10 +102,17 @@ impl Worker {
             backoff: RestartSchedule::default(),
             history: History::default(),
             moves: Moves::default(),
+            regrouping: Some(Regrouping::default()),
             relayed,
             epoch_at_start: None,
             started_at: Instant::now(),
         }
+    }
+
+    /// Sets whether this node's writers merge and split with their load. On by default.
+    #[must_use]
+    pub(crate) fn rebalancing(self, is_on: bool) -> Self {
+        Self { regrouping: is_on.then(Regrouping::default), ..self }
     }
 
     /// Returns the reports of the streams that run on this node.
@@ -116,9 +133,12 @@ impl Worker {
         let mut state = self.raft.state();
         let mut status = self.raft.status();
         let mut check = tokio::time::interval(CHECK_INTERVAL);
+        let mut is_check_due = false;
         loop {
             let before = state.borrow_and_update().clone();
-            self.reconcile().await;
+            if let Some(followed) = self.reconcile().await.filter(|_| std::mem::take(&mut is_check_due)) {
+                self.regroup(&followed).await;
+            }
             tokio::select! {
                 () = stop.cancelled() => break,
                 changed = state.changed() => {
@@ -129,6 +149,7 @@ impl Worker {
                 writer = drained(&self.stopping) => drop(self.stopping.remove(&writer)),
                 () = self.moves.drive() => {}
                 _ = check.tick() => {
+                    is_check_due = true;
                     self.restart_ended().await;
                     // During log replay, the state lacks some connectors that exist.
                     if self.epoch_at_start.is_some() {
@@ -147,9 +168,10 @@ impl Worker {
         Ok(())
     }
 
-    async fn reconcile(&mut self) {
+    /// Returns the state that the writers now follow.
+    async fn reconcile(&mut self) -> Option<Arc<State>> {
         if !self.raft.has_replayed_log() {
-            return;
+            return None;
         }
         // The log may have become shorter since the start.
         let log_index = self.raft.log_index_at_start().min(self.raft.status().borrow().applied_index);
@@ -171,9 +193,23 @@ impl Worker {
         }
         self.moves.reconcile(&state, &self.running, &self.raft, &self.settings).await;
         self.publish();
+        Some(state)
     }
 
-    /// Gives each stream whose connector has moved to its own writer to that writer, in the role that it has here.
+    /// Begins to merge or split writers, if their load calls for that.
+    async fn regroup(&mut self, state: &State) {
+        let now_ms = self.now_ms();
+        let Some(regrouping) = &mut self.regrouping else { return };
+        let owned = self.running.iter().filter(|(_, running)| running.spec.role == Role::Owner).map(|(id, running)| {
+            let reports = running.reports().map(|(name, report)| (name, report.borrow().clone())).collect();
+            OwnedWriter { id, spec: &running.spec, reports }
+        });
+        if let Some(step) = regrouping.next(state, &owned.collect::<Vec<_>>(), now_ms) {
+            self.moves.regroup(step, state, &self.running, &self.raft).await;
+        }
+    }
+
+    /// Gives each stream whose connector has moved to another writer to that writer, in the role that it has here.
     async fn split_off_moved(&mut self, state: &State) {
         let mut moved = Vec::new();
         for (from, running) in &self.running {
@@ -184,22 +220,38 @@ impl Worker {
             }
         }
         for (from, connector) in moved {
-            let to = &connector.writer;
-            let options = start::writer(&self.settings, &self.raft, &self.spawner, state, to).await.ok();
-            let Some(running) = self.running.get_mut(&from) else { continue };
-            let split = match running.split_off(&connector.name, options, &self.spawner).await {
-                Ok(split) => split,
-                // It no longer knows what it has written in this epoch.
-                Err(spec) if spec.role == Role::Owner => {
-                    RunningWriter::waiting_for_epoch(spec, spills::bytes(&self.settings.spills, state))
+            self.move_stream(state, &from, connector).await;
+        }
+    }
+
+    async fn move_stream(&mut self, state: &State, from: &WriterId, connector: &Connector) {
+        let to = &connector.writer;
+        let options = start::writer(&self.settings, &self.raft, &self.spawner, state, to).await.ok();
+        let target = self.running.get(to).map(|target| target.spec.clone());
+        // The roles differ only on a node that has missed a takeover. Its stream is stopped and started like any other.
+        let has_same_role = |source: &&mut RunningWriter| target.as_ref().is_none_or(|it| it.role == source.spec.role);
+        let Some(source) = self.running.get_mut(from).filter(has_same_role) else { return };
+        let (role, epoch) = (source.spec.role, source.spec.epoch);
+        let assignment = state.writers().get(to).and_then(|writer| writer.assignment.as_ref());
+        match source.split_off(connector, options, assignment.map_or(epoch, |it| it.epoch)).await {
+            Ok(moved) => {
+                if role == Role::Owner {
+                    (self.settings.emit)(moves::event(&self.settings.node, state, connector, epoch));
                 }
-                Err(_) => continue,
-            };
-            if split.spec.role == Role::Owner {
-                (self.settings.emit)(moves::event(&self.settings.node, connector, split.spec.epoch));
+                if let Some(target) = self.running.get_mut(to) {
+                    return target.absorb(moved).await;
+                }
+                self.running.insert(to.clone(), RunningWriter::start_moved(moved, &self.spawner));
+                self.connect(to);
             }
-            self.running.insert(to.clone(), split);
-            self.connect(to);
+            // It no longer knows what it has written in this epoch.
+            Err(spec) if role == Role::Owner => {
+                self.stop(to);
+                let spilled_bytes = spills::bytes(&self.settings.spills, state);
+                self.running
+                    .insert(to.clone(), RunningWriter::waiting_for_epoch(target.unwrap_or(spec), spilled_bytes));
+            }
+            Err(_) => {}
         }
     }
 
@@ -346,7 +398,9 @@ impl Worker {
 
     fn publish(&self) {
         let reports: StreamReports = self.running.values().flat_map(RunningWriter::reports).collect();
-        self.reports.send_replace(reports);
+        if !reports.is_empty() || !self.reports.borrow().is_empty() {
+            self.reports.send_replace(reports);
+        }
     }
 }
 

@@ -9,10 +9,11 @@ use crate::{
     control::{RoleSpec, StreamSpec},
     kafka,
     model::{
-        ids::{NodeId, StreamId, WriterId},
+        connector::Connector,
+        ids::{Epoch, NodeId, StreamId, WriterId},
         report::{Role, WriterReport},
     },
-    pipeline::{self, StreamSetup, WriterHandle},
+    pipeline::{self, SplitStream, StreamSetup, WriterHandle},
     relay,
     relay_session::SessionOffer,
     supervise::{JobHandle, JobKind, Spawner},
@@ -73,6 +74,16 @@ enum Stream {
     Idle(watch::Sender<Arc<WriterReport>>),
 }
 
+/// A running stream that has left its writer for another one on this node.
+pub(super) struct MovedStream {
+    /// The role of a writer with only this stream.
+    spec: RoleSpec,
+    streams: BTreeMap<String, Stream>,
+    split: SplitStream,
+    name: String,
+    kafka: Box<kafka::Options>,
+}
+
 /// The options of a stream, or why it cannot run here.
 pub(super) type StreamOptionsResult = Result<StreamSetup, StartError>;
 
@@ -110,17 +121,22 @@ impl RunningWriter {
         Self { spec, run_state: WriterRunState::spawn(spawner, name, handle, actor, kafka), streams, relay: None }
     }
 
-    /// Moves a connector to a new writer with this writer's role. Without `options` for that, the stream is discarded.
-    /// If it does not continue, returns the role that it had.
+    /// Takes out a connector that now belongs to a writer with these options and this epoch. Without `options`, the
+    /// stream is discarded. If it does not continue, returns the role that it would have had.
     pub(super) async fn split_off(
         &mut self,
-        name: &str,
+        connector: &Connector,
         options: Option<pipeline::WriterOptions>,
-        spawner: &Spawner,
-    ) -> Result<Self, RoleSpec> {
+        epoch: Epoch,
+    ) -> Result<MovedStream, RoleSpec> {
+        let name = &connector.name;
         let running = self.stream(name);
-        let streams = self.spec.streams.remove_entry(name).into_iter().collect();
-        let spec = RoleSpec { streams, ..self.spec.clone() };
+        let mut streams: BTreeMap<_, _> = self.spec.streams.remove_entry(name).into_iter().collect();
+        // A merge records the epoch that the stream already has, which is no reason to restart it.
+        for stream in streams.values_mut().filter(|_| connector.reopened <= self.spec.epoch) {
+            stream.since = connector.reopened;
+        }
+        let spec = RoleSpec { streams, epoch: epoch.min(self.spec.epoch), ..self.spec.clone() };
         let streams = self.streams.remove_entry(name).into_iter().collect();
         let Some((handle, id)) = running else { return Err(spec) };
         let Some(options) = options else {
@@ -129,8 +145,27 @@ impl RunningWriter {
         };
         let name = format!("writer {}", options.id);
         let kafka = Box::new(options.kafka.clone());
-        let Some((handle, actor)) = handle.split_off(id, options, role(&spec)).await else { return Err(spec) };
-        Ok(Self { spec, run_state: WriterRunState::spawn(spawner, name, handle, actor, kafka), streams, relay: None })
+        let Some(split) = handle.split_off(id, options, role(&spec)).await else { return Err(spec) };
+        Ok(MovedStream { spec, streams, split, name, kafka })
+    }
+
+    /// Starts a writer for a stream that has left another one.
+    pub(super) fn start_moved(
+        MovedStream { spec, streams, split, name, kafka }: MovedStream,
+        spawner: &Spawner,
+    ) -> Self {
+        let (handle, actor) = split.start();
+        Self { spec, run_state: WriterRunState::spawn(spawner, name, handle, actor, kafka), streams, relay: None }
+    }
+
+    /// Adds a stream that has left another writer with the same role. A writer that is not running discards it: an owner
+    /// then waits for a new epoch anyway.
+    pub(super) async fn absorb(&mut self, mut moved: MovedStream) {
+        if let WriterRunState::Writer { handle, .. } = &self.run_state {
+            self.spec.streams.append(&mut moved.spec.streams);
+            self.streams.append(&mut moved.streams);
+            handle.absorb(moved.split).await;
+        }
     }
 
     /// Returns the writer's handle and the id of a connector's stream, if that runs.

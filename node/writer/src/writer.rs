@@ -7,7 +7,7 @@
 //!
 //! This file has the step function, the relay and the tick. `roles` changes stages, `membership` adds and removes
 //! streams, `producer_init` handles producer initialisation, `writing` builds and commits batches, `quarantine` quarantines a
-//! stream that Kafka refuses, and `splitting` moves one to a new writer.
+//! stream that Kafka refuses, and `splitting` moves one to another writer.
 
 pub(crate) mod backoff;
 pub(crate) mod batch_limit;
@@ -322,9 +322,15 @@ impl Writer {
     }
 
     fn fed(&mut self, id: StreamId, event: FeedEvent, now: Now) {
-        let is_first = matches!(event, FeedEvent::Frames { .. }) && !std::mem::replace(&mut self.has_read, true);
+        let has_frames = matches!(event, FeedEvent::Frames { .. });
         self.with(id, now, |stream, _| stream.handle_feed_event(event, now));
-        if is_first && matches!(self.stage, WriterStage::Standby(_)) {
+        if has_frames {
+            self.note_first_frames();
+        }
+    }
+
+    fn note_first_frames(&mut self) {
+        if !std::mem::replace(&mut self.has_read, true) && matches!(self.stage, WriterStage::Standby(_)) {
             self.outputs.push(Output::WarmUp);
         }
     }

@@ -2,6 +2,7 @@
 
 mod feed_server;
 mod fixture;
+mod merging;
 mod own_writer;
 
 use twinfeed_chaos::harness::wait_for;

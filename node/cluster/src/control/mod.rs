@@ -24,6 +24,6 @@ pub use placement::solve;
 pub use placement_model::{Liveness, NodeFacts, Placement, WriterFacts};
 pub use reconcile::{RoleChange, RoleSpec, StreamSpec, diff, role};
 pub use second_standby::{SecondStandbyChange, second_standby_changes};
-pub use state::{State, StateError, Task, config_bytes};
+pub use state::{State, StateError, Task, WriterMerge, config_bytes};
 pub(crate) use task_placement::place_tasks;
 pub use upgrade::{Upgrade, check_member, upgrade};

@@ -6,6 +6,7 @@
 mod assignments;
 mod connectors;
 mod format_0;
+mod merging;
 mod own_writer;
 mod restore;
 mod schemas;
@@ -17,7 +18,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use serde::{Deserialize, Serialize};
 
 use self::assignments::without_node;
-pub use self::tasks::Task;
+pub use self::{merging::WriterMerge, tasks::Task};
 use super::{
     limits::{EPOCH_FLOOR_MAX, NAME_BYTES_MAX, NODES_MAX, REMOVED_NODES_MAX, REQUEST_ID_BYTES_MAX},
     placement_model::Placement,

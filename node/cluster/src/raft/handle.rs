@@ -30,6 +30,7 @@ use super::{
     options::Options,
     peers::{Peers, never_sent},
     service,
+    state_change::StateChange,
     status::RaftStatus,
     stores::Stores,
     superseded::REMOVED,
@@ -37,7 +38,7 @@ use super::{
 };
 use crate::{
     clock::wall_ms,
-    control::State,
+    control::{State, WriterMerge},
     model::{
         command::{Command, Outcome, Proposal, request_digest},
         ids::{Epoch, NodeId, WriterId},
@@ -141,7 +142,16 @@ impl RaftHandle {
         }
         let request_id = proposal.request_id.clone();
         let limit_ms = self.member.options.propose_timeout_ms;
-        self.outcome(LeaderRequest::Propose(proposal), request_id, limit_ms).await
+        self.outcome(LeaderRequest::Propose(StateChange::Proposal(proposal)), request_id, limit_ms).await
+    }
+
+    /// Proposes a merge of two writers. It may be repeated, because it is applied at most once.
+    ///
+    /// # Errors
+    /// As [`RaftHandle::propose`].
+    pub async fn propose_merge(&self, merge: WriterMerge) -> Result<Outcome, Error> {
+        let limit_ms = self.member.options.propose_timeout_ms;
+        self.outcome(LeaderRequest::Propose(StateChange::Merge { merge }), String::new(), limit_ms).await
     }
 
     /// Proposes a command only if this node is the leader, and never forwards it. For decisions based on the leader's view:
@@ -158,7 +168,7 @@ impl RaftHandle {
         if let Err(refusal) = self.member.state().admits(proposal.command.needs()) {
             return Ok(refusal);
         }
-        match self.member.answer(LeaderRequest::Propose(proposal)).await {
+        match self.member.answer(LeaderRequest::Propose(StateChange::Proposal(proposal))).await {
             LeaderResponse::Outcome(outcome) => Ok(outcome),
             LeaderResponse::NotLeader { .. } => Err(Error::NoLeader { waited_ms: 0 }),
             LeaderResponse::ReadIndex(_) | LeaderResponse::Unknown { .. } => Err(Error::Unknown { request_id }),
@@ -230,6 +240,11 @@ impl RaftHandle {
     /// Returns this node's Raft status now. The watched one follows a moment later.
     pub fn current_status(&self) -> RaftStatus {
         RaftStatus::of(&self.member)
+    }
+
+    /// Returns whether this node is in contact with a leader now, or as the leader with a quorum.
+    pub fn is_in_contact(&self) -> bool {
+        self.member.has_leader()
     }
 
     /// Returns whether this node has learnt that it was removed from its cluster.

@@ -12,6 +12,7 @@ use tokio::sync::Mutex;
 
 use super::{
     leader::{LeaderResponse, unwritten},
+    state_change::StateChange,
     type_config::{Raft, Vote},
 };
 use crate::{
@@ -57,18 +58,20 @@ pub(super) fn check_size(proposal: &Proposal) -> Result<(), Outcome> {
 }
 
 impl Intake {
-    /// Appends a proposal and waits for its outcome, possibly for ever. Cancel-safe.
+    /// Appends a change and waits for its outcome, possibly for ever. Cancel-safe.
     pub(super) async fn write(
         &self,
         raft: &Raft,
         applied: impl Fn() -> Arc<State>,
-        proposal: Proposal,
+        change: StateChange,
     ) -> LeaderResponse {
         // A node of an earlier release forwards without this check.
-        if let Err(refusal) = check_size(&proposal) {
+        if let StateChange::Proposal(proposal) = &change
+            && let Err(refusal) = check_size(proposal)
+        {
             return LeaderResponse::Outcome(refusal);
         }
-        match self.hand_over(raft, applied, proposal).await {
+        match self.hand_over(raft, applied, change).await {
             Ok(response) => response.await,
             Err(fatal) => LeaderResponse::Unknown { why: fatal.to_string() },
         }
@@ -78,7 +81,7 @@ impl Intake {
         &self,
         raft: &Raft,
         applied: impl Fn() -> Arc<State>,
-        proposal: Proposal,
+        change: StateChange,
     ) -> Result<Response, openraft::error::Fatal<u64>> {
         let mut open = self.0.lock().await;
         // openraft syncs queued proposals one by one, and neither commits nor sends heartbeats until none is left. This
@@ -89,15 +92,19 @@ impl Intake {
             *open = OpenWrites { vote, responses: HashMap::new() };
         }
         open.responses.retain(|_, response| response.clone().now_or_never().is_none());
-        let key = (proposal.request_id.clone(), proposal.asked);
-        if let Some(response) = open.responses.get(&key) {
-            return Ok(response.clone());
+        // A merge has no request id: once it is applied, the state refuses a repeat.
+        let mut key = (String::new(), 0);
+        if let StateChange::Proposal(proposal) = &change {
+            key = (proposal.request_id.clone(), proposal.asked);
+            if let Some(response) = open.responses.get(&key) {
+                return Ok(response.clone());
+            }
+            // The write may have been answered between two attempts of its proposer.
+            if let Some(outcome) = applied().outcome_of(proposal).filter(|_| role == ServerState::Leader) {
+                return Ok(ready(LeaderResponse::Outcome(outcome)).boxed().shared());
+            }
         }
-        // The write may have been answered between two attempts of its proposer.
-        if let Some(outcome) = applied().outcome_of(&proposal).filter(|_| role == ServerState::Leader) {
-            return Ok(ready(LeaderResponse::Outcome(outcome)).boxed().shared());
-        }
-        let response = raft.client_write_ff(proposal).await?.map(|written| match written {
+        let response = raft.client_write_ff(change).await?.map(|written| match written {
             Ok(Ok(written)) => LeaderResponse::Outcome(written.data),
             Ok(Err(error)) => unwritten(Some(Err(RaftError::APIError(error)))),
             Err(_) => LeaderResponse::Unknown { why: "raft has dropped the write".to_owned() },

@@ -16,6 +16,7 @@ use twinfeed_proto::internal::{AdoptRequest, JoinResponse};
 use super::{
     member::Member,
     peers::ProbeResult,
+    state_change::StateChange,
     transfer::keep_silent,
     type_config::{LogId, TypeConfig},
 };
@@ -41,7 +42,7 @@ const PROBE_TIMEOUT_MS: u64 = 1_000;
 /// A request to the leader. Sent between releases: variants may only be added.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum LeaderRequest {
-    Propose(Proposal),
+    Propose(StateChange),
     /// Returns the index that a follower must have applied for a linearizable read.
     ReadIndex,
     RemoveNode {
@@ -91,14 +92,14 @@ impl Member {
         match request {
             // Every read and write sends appends, which would renew the lease that this node is giving up.
             LeaderRequest::Propose(_) | LeaderRequest::ReadIndex if self.is_yielding() => not_leader(None),
-            LeaderRequest::Propose(proposal) => self.write(proposal).await,
+            LeaderRequest::Propose(change) => self.write(change).await,
             LeaderRequest::ReadIndex => self.read_index(Duration::from_millis(ATTEMPT_TIMEOUT_MS)).await,
             LeaderRequest::RemoveNode { id, .. } if id == self.me().node_id && self.is_drained(id) => {
                 self.step_down().await;
                 not_leader(None)
             }
             LeaderRequest::RemoveNode { id, proposal } => match self.drop_member(id).await {
-                Ok(()) => self.write(proposal).await,
+                Ok(()) => self.write(StateChange::Proposal(proposal)).await,
                 Err(answer) => answer,
             },
             LeaderRequest::Yield if self.leads() => {
@@ -119,8 +120,8 @@ impl Member {
         self.state().nodes().get(&id).is_some_and(|node| node.draining)
     }
 
-    async fn write(&self, proposal: Proposal) -> LeaderResponse {
-        attempt(ATTEMPT_TIMEOUT_MS, self.intake.write(&self.raft, || self.state(), proposal))
+    async fn write(&self, change: StateChange) -> LeaderResponse {
+        attempt(ATTEMPT_TIMEOUT_MS, self.intake.write(&self.raft, || self.state(), change))
             .await
             .unwrap_or_else(|| unwritten(None))
     }
@@ -187,7 +188,7 @@ impl Member {
             proposed_at_ms: 0,
             command: Command::PutNode { node: joiner.node.clone() },
         };
-        match self.write(proposal).await {
+        match self.write(StateChange::Proposal(proposal)).await {
             LeaderResponse::Outcome(Outcome::Done { .. }) => {}
             LeaderResponse::Outcome(refusal) => {
                 return Err(Status::failed_precondition(describe_refusal(&refusal)));

@@ -30,6 +30,7 @@ use super::{
     log_rows::{self, COMMITTED_KEY, Decoder, LAYOUT, LAYOUT_KEY, NODE_ID_KEY, PURGED_KEY, VOTE_KEY},
     open_sled,
     seal::{Seal, UnsealError},
+    state_change::StateChange,
     type_config::{Entry, LogId, StorageError, TypeConfig, Vote},
 };
 use crate::{
@@ -268,7 +269,7 @@ impl Trees {
                 }
                 next += 1;
                 // The command may have been refused, so this only decides whether an undecodable entry is newer or damaged.
-                if let EntryPayload::Normal(proposal) = &entry.payload {
+                if let EntryPayload::Normal(StateChange::Proposal(proposal)) = &entry.payload {
                     allowed = allowed.max(proposal.command.allows().unwrap_or_default());
                 }
                 if decoder.is_outdated {

@@ -34,7 +34,7 @@ fn log_id(term: u64, index: u64) -> LogId {
 fn restart_entry(index: u64, name: &str) -> Entry {
     let command = Command::Restart { name: name.to_owned(), rolls: false };
     let proposal = Proposal { request_id: String::new(), asked: 0, proposed_at_ms: 1, command };
-    Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(proposal) }
+    Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(StateChange::Proposal(proposal)) }
 }
 
 async fn reopen(dir: &Path, store: (LogStore, Closed)) -> Result<(LogStore, Closed), Error> {
@@ -186,7 +186,7 @@ async fn entries_of_a_later_release_are_not_reported_as_damage() {
         let entry = restart_entry(index, "c");
         let proposal =
             Proposal { request_id: String::new(), asked: 0, proposed_at_ms: 1, command: Command::RaiseVersion { to } };
-        Entry { payload: EntryPayload::Normal(proposal), ..entry }
+        Entry { payload: EntryPayload::Normal(StateChange::Proposal(proposal)), ..entry }
     };
     opened.0.blocking_append([restart_entry(0, "c"), raise(1, 99)]).await.unwrap();
     let opened = reopen(dir.path(), opened).await.expect("the version raise may have been refused");

@@ -30,6 +30,7 @@ mod recovery;
 mod recovery_plan;
 mod seal;
 mod service;
+mod state_change;
 mod state_machine;
 mod status;
 mod stores;

@@ -25,6 +25,7 @@ use super::{
     options::Options,
     peers::Peers,
     recovery_plan::{LostNode, RecoveryPlan, describe_change, epoch_floor, recovered_state},
+    state_change::StateChange,
     state_machine::StateMachine,
     stores::Stores,
     type_config::{LogId, StorageError, StoredMembership},
@@ -182,7 +183,7 @@ async fn replay(log: &mut LogStore, machine: &mut StateMachine) -> Result<Replay
             return Ok(replay);
         }
         for entry in &entries {
-            let EntryPayload::Normal(proposal) = &entry.payload else { continue };
+            let EntryPayload::Normal(StateChange::Proposal(proposal)) = &entry.payload else { continue };
             replay.changed_at_ms = replay.changed_at_ms.max(proposal.proposed_at_ms);
             replay.unconfirmed.extend(describe_change(&proposal.command).filter(|_| Some(entry.log_id) > committed));
         }

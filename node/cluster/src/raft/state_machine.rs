@@ -21,6 +21,7 @@ use super::{
     durable_file,
     error::{Error, newer_layout},
     seal::{Seal, UnsealError},
+    state_change::StateChange,
     type_config::{Entry, LogId, StorageError, StoredMembership, TypeConfig},
 };
 use crate::{
@@ -112,7 +113,12 @@ impl StateMachine {
         let revision = entry.log_id.index;
         match &entry.payload {
             EntryPayload::Blank => Outcome::Done { revision },
-            EntryPayload::Normal(proposal) => Arc::make_mut(&mut self.state).apply(revision, proposal),
+            EntryPayload::Normal(StateChange::Proposal(proposal)) => {
+                Arc::make_mut(&mut self.state).apply(revision, proposal)
+            }
+            EntryPayload::Normal(StateChange::Merge { merge }) => {
+                Arc::make_mut(&mut self.state).merge_writers(revision, merge)
+            }
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
                 Outcome::Done { revision }

@@ -19,7 +19,10 @@ fn open(path: &Path) -> Result<StateMachine, Error> {
 fn init(index: u64, name: &str) -> Entry {
     let command = Command::bootstrap(ClusterId(format!("id-{name}")), name.to_owned(), Epoch::default());
     let proposal = Proposal { request_id: String::new(), asked: 0, proposed_at_ms: 1, command };
-    Entry { log_id: LogId::new(CommittedLeaderId::new(1, 7), index), payload: EntryPayload::Normal(proposal) }
+    Entry {
+        log_id: LogId::new(CommittedLeaderId::new(1, 7), index),
+        payload: EntryPayload::Normal(StateChange::Proposal(proposal)),
+    }
 }
 
 /// Applies one entry and takes a snapshot of it.
@@ -91,7 +94,10 @@ async fn state_of_a_later_release_fails_the_start_without_marking_the_node_damag
     let name = "test".to_owned();
     let command = Command::InitCluster { id, name, version: 99, epoch_floor: Epoch(0) };
     let proposal = Proposal { request_id: String::new(), asked: 0, proposed_at_ms: 1, command };
-    let entry = Entry { log_id: taken.meta.last_log_id.unwrap(), payload: EntryPayload::Normal(proposal) };
+    let entry = Entry {
+        log_id: taken.meta.last_log_id.unwrap(),
+        payload: EntryPayload::Normal(StateChange::Proposal(proposal)),
+    };
     let mut machine = open(&dir.path().join("another")).unwrap();
     let error = machine.apply([entry]).await.unwrap_err().to_string();
     assert!(error.contains("the cluster has version 99: upgrade it"), "{error}");

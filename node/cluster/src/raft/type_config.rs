@@ -1,16 +1,14 @@
-//! The types openraft is generic over, fixed once: proposals in, outcomes out, node ids as `u64`.
+//! The types openraft is generic over, fixed once: changes in, outcomes out, node ids as `u64`.
 
 use std::io::Cursor;
 
-use crate::model::{
-    command::{Outcome, Proposal},
-    ids::NodeId,
-};
+use super::state_change::StateChange;
+use crate::model::{command::Outcome, ids::NodeId};
 
 openraft::declare_raft_types!(
     /// Twinfeed's openraft configuration. A snapshot is the state's JSON in memory.
     pub TypeConfig:
-        D = Proposal,
+        D = StateChange,
         R = Outcome,
         NodeId = NodeId,
         Node = openraft::BasicNode,

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use twinfeed_writer::{AssignedRole, Fact, Input};
 
-use super::{DRAIN_MAX, WriterActor};
+use super::{CLOCK_ORIGIN, DRAIN_MAX, WriterActor};
 use crate::{
     model::{ids::StreamId, subscription_names::SubscriptionNames},
     pipeline::{connections::ConnectionSlot, handle::WriterCommand, options::StreamSetup, warm_up::WarmUp},
@@ -17,7 +17,6 @@ impl WriterActor {
             WriterCommand::Assume(role) => {
                 self.stream_table.role = role;
                 self.relay_send_at = None;
-                self.adjust_pace();
                 self.step(Input::Assume(role));
                 self.stage_changed();
             }
@@ -54,6 +53,7 @@ impl WriterActor {
                 self.split_off(stream, &mut new);
                 drop(reply.send(new));
             }
+            WriterCommand::Absorb(split) => self.absorb(*split),
             WriterCommand::Reach(kafka) => {
                 self.stream_table.set_kafka_options(&kafka);
                 self.options.kafka = *kafka;
@@ -63,6 +63,7 @@ impl WriterActor {
                 }
             }
         }
+        self.adjust_pace();
     }
 
     pub(super) fn join(&mut self, stream: StreamSetup) {
@@ -81,7 +82,7 @@ impl WriterActor {
 
     pub(super) fn connect(&mut self, stream: StreamId, slot: ConnectionSlot) {
         if let Some((connector, subscription, context)) = self.stream_table.session(stream, slot, &self.options.kafka) {
-            self.connections.connect((stream, slot), connector, subscription, context, self.started_at);
+            self.connections.connect((stream, slot), connector, subscription, context, *CLOCK_ORIGIN);
         }
     }
 

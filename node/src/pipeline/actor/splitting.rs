@@ -1,10 +1,10 @@
-//! Moves one stream, with its connections, spill and pending work, to the actor of a new writer.
+//! Moves one stream, with its connections, spill and pending work, to the actor of another writer.
 
 use tokio::sync::oneshot;
 use twinfeed_writer::Input;
 
 use super::WriterActor;
-use crate::model::ids::StreamId;
+use crate::{model::ids::StreamId, pipeline::pending::take_all};
 
 impl WriterActor {
     /// Stops writing a stream, and sends on `settled` once it may be split off. Without `settled`, writes it again.
@@ -23,8 +23,6 @@ impl WriterActor {
 
     /// Moves a stream to `new`, which has not run yet.
     pub(super) fn split_off(&mut self, stream: StreamId, new: &mut Self) {
-        // The stream's times, and those of its connections' marks, count from this instant.
-        new.started_at = self.started_at;
         new.writer = self.writer.split_off(stream, self.now()).with_marks();
         new.stream_table = self.stream_table.split_off(stream);
         new.connections = self.connections.split_off(stream);
@@ -33,5 +31,17 @@ impl WriterActor {
         new.books.streams.extend(self.books.streams.remove_entry(&stream));
         self.archives.remove(&stream);
         self.update_warm_targets();
+    }
+
+    /// Takes over what [`Self::split_off`] has moved to `split`, which never runs.
+    pub(super) fn absorb(&mut self, mut split: Self) {
+        self.stream_table.absorb(split.stream_table);
+        self.connections.absorb(split.connections);
+        self.spills.absorb(split.spills);
+        self.backfilling.extend(take_all(&mut split.backfilling));
+        self.books.streams.append(&mut split.books.streams);
+        self.update_warm_targets();
+        let outputs = self.writer.absorb(split.writer, self.now());
+        outputs.into_iter().for_each(|output| self.execute(output));
     }
 }

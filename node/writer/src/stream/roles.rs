@@ -80,6 +80,11 @@ impl WriterStream {
         reconnect
     }
 
+    /// Keeps the stream at this epoch or above, also in a writer with a lower one.
+    pub(crate) fn keep_epoch(&mut self, epoch: Epoch) {
+        self.settings.since = self.settings.since.max(epoch);
+    }
+
     fn start_takeover(&mut self, standby: StreamStandby, epoch: Epoch, now: Now) -> InitPhase {
         let redundant = standby.is_redundant();
         self.reporter.takeover_started(epoch, redundant, standby.reason(now.ms()), now);

@@ -18,6 +18,11 @@ impl Writer {
         if self.has_marks {
             stream.expect_marks();
         }
+        self.admit(id, now);
+    }
+
+    /// Gives a stream that has just been added the writer's role.
+    pub(super) fn admit(&mut self, id: StreamId, now: Now) {
         self.update_commit_interval();
         let assigned = match self.stage {
             WriterStage::Fenced => return,

@@ -1,10 +1,13 @@
-//! Moving a stream to a new writer on the same node, with its role, epoch and frames (docs/adr/0036).
+//! Moving a stream to another writer on the same node, with its role, epoch and frames (docs/adr/0036).
 //!
-//! The new writer's producer does not fence this one. So the stream is first held, and moves only once nothing that this
+//! The other writer's producer does not fence this one. So the stream is first held, and moves only once nothing that this
 //! writer has sent for it can still be committed.
 
-use super::{Writer, WriterProducerState};
-use crate::{StreamId, io::Now};
+use super::{Writer, WriterProducerState, WriterStage};
+use crate::{
+    StreamId,
+    io::{Now, Output},
+};
 
 impl Writer {
     /// Handles [`Input::Hold`](crate::Input::Hold). A hold belongs to the id, and outlasts leaving and joining.
@@ -33,9 +36,29 @@ impl Writer {
         self.held.remove(&id);
         if let Some(mut stream) = self.take(id) {
             stream.relay_ended(now);
+            if let WriterStage::Standby(epoch) | WriterStage::Initialising(epoch) | WriterStage::Owner(epoch) =
+                self.stage
+            {
+                stream.keep_epoch(epoch);
+            }
             split.streams.insert(id, stream);
             split.update_commit_interval();
         }
         split
+    }
+
+    /// Takes over the streams of a writer that [`Writer::split_off`] has returned. This writer must have the role that
+    /// they had, in an epoch that is not above theirs. Its producer and its relay session continue.
+    pub fn absorb(&mut self, split: Self, now: Now) -> Vec<Output> {
+        self.now = now;
+        for (id, stream) in split.streams {
+            self.streams.insert(id, stream);
+            self.admit(id, now);
+        }
+        if split.has_read {
+            self.note_first_frames();
+        }
+        self.request_lookups(now);
+        std::mem::take(&mut self.outputs)
     }
 }

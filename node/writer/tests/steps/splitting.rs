@@ -1,6 +1,6 @@
-//! A stream that moves from a shared writer to a new one.
+//! A stream that moves from one writer to another.
 
-use twinfeed_writer::{AssignedRole, Epoch, Input, Now, Remedy, TopicLookups};
+use twinfeed_writer::{AssignedRole, Epoch, Input, Now, Remedy, StreamSettings, TopicLookups, Writer};
 
 use crate::{
     defaults::{self, STREAM},
@@ -32,6 +32,31 @@ fn a_held_stream_settles_with_its_last_write_and_continues_its_sequence_in_the_n
     fixture.give(Input::Opened(Ok(TopicLookups { streams: vec![(SECOND_STREAM, Ok(nothing()))] })));
     let ids: Vec<(u64, u64)> = fixture.flush().iter().map(|record| (record.epoch, record.sequence)).collect();
     assert_eq!((ids, fixture.events("gap").len()), (vec![(8, 3), (8, 4)], 0));
+}
+
+#[test]
+fn a_stream_keeps_its_epoch_and_sequence_in_a_running_writer_with_a_lower_epoch() {
+    let mut source = OwnerFixture::new();
+    source.frames(STREAM, 2);
+    source.flush();
+    source.written();
+    source.give(Input::Hold { stream: STREAM, is_held: true });
+    source.frames(STREAM, 1);
+    let now = Now { us: source.at_ms * 1_000, wall_ns: 1 };
+    let split = source.writer.split_off(STREAM, now);
+
+    let settings = StreamSettings { stream: SECOND_STREAM, since: Epoch(1), ..defaults::settings() };
+    let mut target = source;
+    target.writer = Writer::new([settings], 2);
+    target.give(Input::Assume(AssignedRole::Owner { epoch: Epoch(3) }));
+    target.give(Input::Opened(Ok(TopicLookups { streams: vec![(SECOND_STREAM, Ok(nothing()))] })));
+    target.outputs = target.writer.absorb(split, now);
+    target.frames(SECOND_STREAM, 1);
+    assert_eq!(target.flush_streams(), [SECOND_STREAM], "the moved stream waits for the lookup of its topic");
+    target.written();
+    target.give(Input::Found(TopicLookups { streams: vec![(STREAM, Ok(nothing()))] }));
+    let ids: Vec<(u64, u64)> = target.flush().iter().map(|record| (record.epoch, record.sequence)).collect();
+    assert_eq!((ids, target.openings(), target.events("gap").len()), (vec![(5, 3)], 0, 0));
 }
 
 #[test]

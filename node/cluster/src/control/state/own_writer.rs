@@ -1,9 +1,9 @@
 //! Changes between a shared writer and an own one. A connector that shares its writer with others moves in two steps
-//! (docs/adr/0036): its configuration asks for that, and its owner then proposes [`Command::MoveToOwnWriter`].
+//! (docs/adr/0036): its configuration or its rate calls for that, and its owner then proposes [`Command::MoveToOwnWriter`].
 
 use std::sync::Arc;
 
-use super::{State, refused};
+use super::{State, merging::REGROUPING_VERSION, refused};
 use crate::model::{
     command::{Command, Outcome},
     connector::{Config, Connector, TargetState, Writer},
@@ -37,15 +37,21 @@ impl State {
 
     /// Returns the command that gives a running connector the own writer that it is waiting for, if it is.
     pub fn due_move(&self, name: &str) -> Option<Command> {
+        self.connectors.get(name).filter(|connector| connector.config.wants_own_writer())?;
+        self.move_of(name)
+    }
+
+    /// Returns the command that would now move a running connector from its shared writer to its own, if one would.
+    pub fn move_of(&self, name: &str) -> Option<Command> {
         let connector = self.connectors.get(name).filter(|connector| connector.target == TargetState::Running)?;
-        let writer =
-            self.writers.get(&connector.writer).filter(|it| it.shared && connector.config.wants_own_writer())?;
+        let may_move = self.cluster_version >= REGROUPING_VERSION || connector.config.wants_own_writer();
+        let writer = self.writers.get(&connector.writer).filter(|writer| writer.shared && may_move)?;
         let epoch = connector.epoch(writer.assignment.as_ref()?);
         Some(Command::MoveToOwnWriter { name: name.to_owned(), revision: connector.revision, epoch })
     }
 
     pub(super) fn move_to_own_writer(&mut self, log_index: u64, name: &str, command: &Command) -> Outcome {
-        let is_due = self.due_move(name).as_ref() == Some(command);
+        let is_due = self.move_of(name).as_ref() == Some(command);
         // No earlier writer can have had this id, so no producer with it is left anywhere.
         let own = self.unused_writer_id(name, log_index);
         let Some(connector) = self.connectors.get_mut(name).filter(|_| is_due) else {
