@@ -1,4 +1,4 @@
-//! The baseline for Twinfeed's rates: a plain librdkafka loop with one producer and one partition that sends at a fixed
+//! The baseline for Twinfeed's rates: a plain librdkafka loop with one producer that sends at a fixed
 //! rate, or as fast as it can with or without transactions.
 
 use std::{
@@ -50,7 +50,9 @@ pub(super) struct PacedLoop {
 
 struct BaselineProducer {
     producer: ThreadedProducer<DefaultProducerContext>,
-    topic: String,
+    /// The records go to partition 0 of each in turn.
+    topics: Vec<String>,
+    next_topic: usize,
     payload: Vec<u8>,
     /// Commit interval; `None` without transactions.
     commit_every: Option<Duration>,
@@ -60,9 +62,9 @@ struct BaselineProducer {
 
 impl PacedLoop {
     /// Begins a transaction every `interval`, or as soon as possible.
-    pub(super) fn start(bootstrap: &str, topic: &str, per_second: u64, interval: Duration) -> Result<Self> {
+    pub(super) fn start(bootstrap: &str, topics: &[String], per_second: u64, interval: Duration) -> Result<Self> {
         let others = Threads::of(std::process::id())?;
-        let mut producer = BaselineProducer::new(bootstrap, topic, 0, Some(interval))?;
+        let mut producer = BaselineProducer::new(bootstrap, topics, 0, Some(interval))?;
         let (runs, running) = mpsc::channel();
         let thread = thread::spawn(move || producer.pace(per_second as f64, interval, &running));
         // By then the producer has started the threads of its connections.
@@ -88,7 +90,7 @@ pub(super) fn produce(
     size_bytes: usize,
     commit_every: Option<Duration>,
 ) -> Result<BaselineThroughput> {
-    let mut plain = BaselineProducer::new(bootstrap, topic, size_bytes, commit_every)?;
+    let mut plain = BaselineProducer::new(bootstrap, &[topic.to_owned()], size_bytes, commit_every)?;
     let mut per_second = Vec::new();
     let mut cpu_us = Vec::new();
     // The first round warms up.
@@ -103,7 +105,7 @@ pub(super) fn produce(
 }
 
 impl BaselineProducer {
-    fn new(bootstrap: &str, topic: &str, size_bytes: usize, commit_every: Option<Duration>) -> Result<Self> {
+    fn new(bootstrap: &str, topics: &[String], size_bytes: usize, commit_every: Option<Duration>) -> Result<Self> {
         let mut config = ClientConfig::new();
         config
             .set("bootstrap.servers", bootstrap)
@@ -112,14 +114,14 @@ impl BaselineProducer {
             .set("queue.buffering.max.messages", "500000")
             .set("queue.buffering.max.kbytes", QUEUE_KBYTES);
         if commit_every.is_some() {
-            config.set("transactional.id", topic);
+            config.set("transactional.id", &topics[0]);
         }
         let producer: ThreadedProducer<_> = config.create()?;
         if commit_every.is_some() {
             producer.init_transactions(STEP_MAX)?;
         }
         let payload = vec![b'x'; size_bytes];
-        Ok(Self { producer, topic: topic.to_owned(), payload, commit_every, batch: STRIDE })
+        Ok(Self { producer, topics: topics.to_vec(), next_topic: 0, payload, commit_every, batch: STRIDE })
     }
 
     fn pace(&mut self, rate: f64, interval: Duration, running: &Receiver<()>) -> Result<()> {
@@ -133,6 +135,7 @@ impl BaselineProducer {
                 self.payload.clear();
                 let due = began + Duration::from_secs_f64(sent as f64 / rate);
                 stamp::write(&mut self.payload, due, sent, USUAL_BYTES);
+                self.next_topic = sent as usize % self.topics.len();
                 sent += self.send(1)?;
             }
             self.drain()?;
@@ -180,7 +183,8 @@ impl BaselineProducer {
 
     /// Enqueues one record. Returns false if the queue is full.
     fn is_sent(&self) -> Result<bool> {
-        let record: BaseRecord<'_, (), [u8]> = BaseRecord::to(&self.topic).partition(0).payload(&self.payload);
+        let record: BaseRecord<'_, (), [u8]> =
+            BaseRecord::to(&self.topics[self.next_topic]).partition(0).payload(&self.payload);
         match self.producer.send(record) {
             Ok(()) => Ok(true),
             Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), _)) => Ok(false),

@@ -101,7 +101,7 @@ pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
     let peers = peers::table(clap::ValueEnum::value_variants(), ROUNDS)?;
     eprintln!("{peers}");
     let mut rig = BenchCluster::start(TlsScope::None)?;
-    let idle_cores = rig.idle_cores()?;
+
     let columns: Vec<Column> = sizes_bytes.iter().map(|size| Column::measure(*size, &mut rig, machine.cores)).collect();
     let intervals = report_progress("intervals", intervals::table(&mut rig));
     drop(rig);
@@ -111,7 +111,7 @@ pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
         ("Fingerprint modes and transforms", report_progress("fingerprints and transforms", features::table())),
         ("TLS and authentication", report_progress("TLS", tls::table(plain, machine.cores))),
     ];
-    let details = report::sheet(idle_cores, &further, &columns);
+    let details = report::sheet(&further, &columns);
     let figures = format!("`just bench`, {machine}\n\n### Compared with peers\n\n{peers}{details}");
     println!("\n{figures}");
     eprintln!("took {} s", began.elapsed().as_secs());

@@ -4,9 +4,10 @@
 use anyhow::Result;
 
 use super::{
-    Loads, USUAL_BYTES,
+    Loads, ROUNDS, USUAL_BYTES,
     figure::{Figure, cell},
     machine::Machine,
+    peers::{Sample, slow},
     rig::{BenchCluster, TlsScope},
     table::Table,
 };
@@ -40,7 +41,7 @@ const ROWS: [Row; 7] = [
 /// Measures a dual connector on both builds `pairs` times, and prints the medians.
 pub fn run(pairs: usize) -> Result<()> {
     let machine = Machine::inspect()?;
-    let mut rigs = [BenchCluster::start_binary(OLD_NODE, TlsScope::None)?, BenchCluster::start(TlsScope::None)?];
+    let mut rigs = both_builds()?;
     let mut measure = |build: usize| Loads::measure(2, USUAL_BYTES, &mut rigs[build], machine.cores);
     // The broker's JVM needs a first load to warm up.
     measure(0);
@@ -50,14 +51,52 @@ pub fn run(pairs: usize) -> Result<()> {
         pair.rotate_left(first);
         measured.push(pair);
     }
-    let mut table =
-        Table::new("", ["older release", "this build", "ratio, above 1 is better", "pairs"].map(Into::into));
+    let mut table = empty_table();
     for Row { name, higher_is_better, of } in ROWS {
-        let pairs: Vec<(f64, f64)> = measured.iter().filter_map(|[old, new]| of(old).zip(of(new))).collect();
-        let median = |of: &dyn Fn(f64, f64) -> f64| cell(Figure::of(pairs.iter().map(|(old, new)| of(*old, *new))));
-        let ratio = median(&|old, new| if higher_is_better { new / old } else { old / new });
-        table.row(name, [median(&|old, _| old), median(&|_, new| new), ratio, pairs.len().to_string()]);
+        add_row(&mut table, name, higher_is_better, measured.iter().map(|[old, new]| of(old).zip(of(new))));
     }
+
     println!("{machine}\n\n{table}");
     Ok(())
+}
+
+/// Measures idle nodes and many slow streams on both builds, and prints the medians.
+pub fn run_slow_streams() -> Result<()> {
+    let machine = Machine::inspect()?;
+    let mut table = empty_table();
+    add_slow_rows(&mut table, &both_builds()?);
+    println!("{machine}\n\n{table}");
+    Ok(())
+}
+
+fn both_builds() -> Result<[BenchCluster; 2]> {
+    Ok([BenchCluster::start_binary(OLD_NODE, TlsScope::None)?, BenchCluster::start(TlsScope::None)?])
+}
+
+fn empty_table() -> Table {
+    Table::new("", ["older release", "this build", "ratio, above 1 is better", "pairs"].map(Into::into))
+}
+
+fn add_slow_rows(table: &mut Table, rigs: &[BenchCluster; 2]) {
+    let idle = (0..ROUNDS).map(|_| slow::idle_percent(rigs[0].cluster()).zip(slow::idle_percent(rigs[1].cluster())));
+    add_row(table, "no connector: % of one core", false, idle);
+    let builds = [("older release", &rigs[0]), ("this build", &rigs[1])];
+    let mut add_samples = |name: &str, [old, new]: &[Vec<Option<Sample>>; 2], of: fn(Sample) -> Option<f64>| {
+        add_row(table, name, false, old.iter().zip(new).map(|(old, new)| old.and_then(of).zip(new.and_then(of))));
+    };
+    let samples = builds.map(|(name, rig)| slow::topic_each(name, rig.cluster(), rig.bootstrap(), ROUNDS));
+    add_samples(&format!("{} topics at {}/s: cores", slow::STREAMS, slow::RATE), &samples, |it| Some(it.cores));
+    add_samples("… latency p99, ms", &samples, |it| Some(it.reception?.p99_ms));
+    let samples = builds.map(|(name, rig)| slow::shared_topics(name, rig.cluster(), rig.bootstrap(), ROUNDS));
+    let name =
+        format!("{} streams at {}/s, {} topics: cores", slow::MANY_STREAMS, slow::RATE, slow::MANY_STREAMS_TOPICS);
+    add_samples(&name, &samples, |it| Some(it.cores));
+}
+
+/// Adds the row for these pairs of an older and a newer figure. A pair is missing if either build failed.
+fn add_row(table: &mut Table, name: &str, higher_is_better: bool, pairs: impl Iterator<Item = Option<(f64, f64)>>) {
+    let pairs: Vec<(f64, f64)> = pairs.flatten().collect();
+    let median = |of: &dyn Fn(f64, f64) -> f64| cell(Figure::of(pairs.iter().map(|(old, new)| of(*old, *new))));
+    let ratio = median(&|old, new| if higher_is_better { new / old } else { old / new });
+    table.row(name, [median(&|old, _| old), median(&|_, new| new), ratio, pairs.len().to_string()]);
 }

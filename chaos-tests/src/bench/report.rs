@@ -11,13 +11,14 @@ use super::{
 
 /// Threads that use fewer microseconds per message than this are omitted.
 const THREAD_US_MIN: f64 = 0.02;
+/// Stands for a figure that the comparison with peers has, so that each load has one figure.
+const SEE_PEERS: &str = "first table";
 
-pub(super) fn sheet(idle_cores: f64, further: &[(&str, Option<Table>)], columns: &[Column]) -> String {
+pub(super) fn sheet(further: &[(&str, Option<Table>)], columns: &[Column]) -> String {
     let mut text = format!("\n### Components in isolation\n\n{}", parts(columns));
     let dual = product("dual", 2.0, columns, |column| &column.dual);
     let single = product("single", 1.0, columns, |column| &column.single);
     let _ = write!(text, "\n### End to end\n\n{dual}\n{single}");
-    let _ = writeln!(text, "\nThree idle nodes use {:.1} % of one core in total.", idle_cores * 100.0);
     for (title, table) in further.iter().filter_map(|(title, table)| Some((title, table.as_ref()?))) {
         let _ = write!(text, "\n### {title}\n\n{table}");
     }
@@ -61,12 +62,17 @@ fn product(name: &str, lines: f64, columns: &[Column], loads: fn(&Column) -> &Lo
         table.row(name, columns.iter().map(|column| of(column, loads(column))));
     };
     let of = |carried: &Option<LoadResult>, us: fn(&LoadResult) -> Option<Figure>| cell(carried.as_ref().and_then(us));
+    let unless_compared = |column: &Column, text: String| {
+        if lines > 1.0 && column.size_bytes == USUAL_BYTES { SEE_PEERS.to_owned() } else { text }
+    };
+    let nodes_us =
+        |column: &Column, carried: &Option<LoadResult>| unless_compared(column, of(carried, |it| it.nodes_us));
     let calm = digits(TYPICAL_RATE as f64);
     let busy = digits(BUSY_RATE as f64);
     row(&format!("at {calm}/s, latency p50 / p99, ms"), &|_, loads| cell(loads.calm.as_ref().and_then(latency)));
-    row("… node CPU, µs per message", &|_, loads| of(&loads.calm, |carried| carried.nodes_us));
+    row("… node CPU, µs per message", &|column, loads| nodes_us(column, &loads.calm));
     row(&format!("at {busy}/s, latency p50 / p99, ms"), &|_, loads| cell(loads.busy.as_ref().and_then(latency)));
-    row("… node CPU, µs per message", &|_, loads| of(&loads.busy, |carried| carried.nodes_us));
+    row("… node CPU, µs per message", &|column, loads| nodes_us(column, &loads.busy));
     row("… share needed by sockets and librdkafka", &|column, loads| {
         let nodes = loads.busy.as_ref().and_then(|busy| busy.nodes_us).map(|figure| figure.median);
         cell(share(least_us(column, lines), nodes))
@@ -78,10 +84,12 @@ fn product(name: &str, lines: f64, columns: &[Column], loads: fn(&Column) -> &Lo
     }
     row("… feed CPU, µs per message", &|_, loads| of(&loads.busy, |carried| carried.feed_us));
     row("… broker CPU, µs per message", &|_, loads| of(&loads.busy, |carried| carried.broker_us));
-    row("highest sustained rate, messages per second", &|_, loads| cell(highest(loads).map(digits)));
+    row("highest sustained rate, messages per second", &|column, loads| {
+        unless_compared(column, cell(highest(loads).map(digits)))
+    });
     row("… relative to transactional librdkafka", &|column, loads| {
         let plain = column.transactional.and_then(|plain| plain.per_second).map(|figure| figure.median);
-        cell(share(highest(loads), plain))
+        unless_compared(column, cell(share(highest(loads), plain)))
     });
     table
 }
@@ -146,12 +154,14 @@ mod tests {
 
     #[test]
     fn measurements_are_compared_with_the_baseline_and_missing_ones_are_dashes() {
-        let mut column = unmeasured(200);
+        let mut column = unmeasured(100);
         column.reading = Some(FrameReadCost { per_second: Figure::of([1e6]), cpu_us: Figure::of([0.5]) });
         column.transactional =
             Some(BaselineThroughput { per_second: Figure::of([800_000.0]), cpu_us: Figure::of([1.0]) });
         column.dual = Loads { calm: None, busy: Some(carried(80_000.0)), highest: Some(carried(200_000.0)) };
-        let text = sheet(0.02, &[], &[column, unmeasured(2_000)]);
+        let mut usual = unmeasured(200);
+        usual.dual = Loads { calm: None, busy: Some(carried(80_000.0)), highest: Some(carried(185_000.0)) };
+        let text = sheet(&[], &[column, unmeasured(2_000), usual]);
         // Reads the dual stream's table, which comes first.
         let cells = |name: &str| {
             let line = text.lines().find(|line| line.contains(name)).unwrap_or_else(|| panic!("no {name} in\n{text}"));
@@ -165,5 +175,6 @@ mod tests {
         assert_eq!(cells("… broker CPU"), ["-", "-"]);
         assert_eq!(cells("`work`"), ["3.00", "1.50"]);
         assert!(!text.contains("idler"));
+        assert!(text.contains(SEE_PEERS) && !text.contains("185,000"), "the comparison with peers has that load");
     }
 }

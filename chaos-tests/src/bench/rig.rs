@@ -120,12 +120,8 @@ impl BenchCluster {
         self.kafka.direct()
     }
 
-    /// Measures the cores that the idle nodes use.
-    pub(super) fn idle_cores(&self) -> Result<f64> {
-        let before = self.sample("")?;
-        sleep_for(2 * SLICE);
-        let now = self.sample("")?;
-        Ok(now.nodes_ns_since(&before) / now.seconds_since(&before) / 1e9)
+    pub(super) fn cluster(&self) -> &Cluster {
+        &self.cluster
     }
 
     /// Calls `write` with a temporary topic, for producers other than Twinfeed.

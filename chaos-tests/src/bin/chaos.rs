@@ -122,6 +122,9 @@ enum Command {
         /// Number of measurements per build. A pair takes about a minute.
         #[arg(long, default_value_t = 7, value_parser = value_parser!(u16).range(1..))]
         pairs: u16,
+        /// Compare idle nodes and many slow streams instead of one fast stream.
+        #[arg(long, conflicts_with = "pairs")]
+        slow_streams: bool,
     },
 }
 
@@ -153,7 +156,10 @@ fn main() -> Result<ExitCode> {
         Some(Command::BenchDatabases { rows, rounds }) => {
             bench::databases::run(rows, rounds.into()).map(|()| ExitCode::SUCCESS)
         }
-        Some(Command::Compare { pairs }) => bench::paired::run(pairs.into()).map(|()| ExitCode::SUCCESS),
+        Some(Command::Compare { slow_streams: true, .. }) => {
+            bench::paired::run_slow_streams().map(|()| ExitCode::SUCCESS)
+        }
+        Some(Command::Compare { pairs, .. }) => bench::paired::run(pairs.into()).map(|()| ExitCode::SUCCESS),
         Some(Command::SelfTest { bugs, rate }) => self_test(&bugs, rate),
         Some(Command::Soak { minutes, seed, results }) => soak(Duration::from_secs(minutes * 60), seed, results),
         None => run_scenarios(&args),

@@ -3,6 +3,7 @@
 
 mod observer;
 mod requests;
+pub(super) mod slow;
 mod subject;
 mod summary;
 mod workload;
@@ -11,8 +12,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+pub(super) use self::observer::Sample;
 use self::{
-    observer::{Consumer, Sample},
+    observer::Consumer,
     requests::KafkaUse,
     subject::Subject,
     workload::{WARM_UP, Workload},
@@ -26,8 +28,6 @@ use super::{
 };
 use crate::{broker::Broker, harness::sleep_for};
 
-const SLOW_STREAMS: usize = 100;
-const SLOW_RATE: u64 = 20;
 const SAMPLE_TIME: Duration = Duration::from_secs(4);
 const TRY_TIME: Duration = Duration::from_secs(2);
 /// The commit interval of the saturated bare loop, about that of a saturated writer.
@@ -42,7 +42,7 @@ pub enum Part {
     Busy,
     /// The highest rate of one stream
     Highest,
-    /// 100 slow streams with a topic each
+    /// 100 slow streams with a topic each, and no stream
     Many,
     /// Requests and connections to Kafka
     Requests,
@@ -59,6 +59,7 @@ struct Results {
     busy: Vec<Option<Sample>>,
     highest: Vec<Option<f64>>,
     many: Vec<Option<Sample>>,
+    idle_percent: Vec<Option<f64>>,
     kafka: Option<KafkaUse>,
 }
 
@@ -89,9 +90,11 @@ pub(super) fn table(parts: &[Part], rounds: usize) -> Result<Table> {
         }
     }
     if parts.contains(&Part::Many) {
-        all.twinfeed.add_many("Twinfeed", &*twinfeed, bootstrap, rounds);
+        all.twinfeed.idle_percent = (0..rounds).map(|_| slow::idle_percent(&*twinfeed)).collect();
+        all.twinfeed.many = slow::topic_each("Twinfeed", &*twinfeed, bootstrap, rounds);
+        all.bare.many = slow::bare_loops(bootstrap, rounds);
         if let Some(connect) = &connect {
-            all.connect.add_many("Connect", &**connect, bootstrap, rounds);
+            all.connect.many = slow::topic_each("Connect", &**connect, bootstrap, rounds);
         }
     }
     drop(twinfeed);
@@ -126,18 +129,6 @@ impl Results {
             self.highest.push(highest);
         }
     }
-
-    /// Starting a hundred connectors takes long, so the samples follow each other.
-    fn add_many(&mut self, name: &str, subject: &dyn Subject, bootstrap: &str, samples: usize) {
-        let workload = Workload::start(subject, bootstrap, SLOW_STREAMS, SLOW_RATE);
-        let samples = workload.and_then(|workload| {
-            // The nodes may still be spreading the writers, and the commit intervals adapt.
-            sleep_for(SAMPLE_TIME);
-            workload.consume(samples, SAMPLE_TIME)
-        });
-        let samples = samples.unwrap_or_else(|error| vec![Err(error)]).into_iter();
-        self.many = samples.map(|sample| report_progress(&format!("{name}, {SLOW_STREAMS} streams"), sample)).collect();
-    }
 }
 
 impl Comparison {
@@ -160,7 +151,7 @@ impl Comparison {
 
 fn paced(bootstrap: &str, interval: Duration) -> Result<Sample> {
     let topics = Topics::create(bootstrap, 1)?;
-    let paced = PacedLoop::start(bootstrap, &topics.names[0], TYPICAL_RATE, interval)?;
+    let paced = PacedLoop::start(bootstrap, &topics.names, TYPICAL_RATE, interval)?;
     let consumer = Consumer::start(bootstrap, &topics.names)?;
     sleep_for(WARM_UP);
     let sample = consumer.sample(&|| paced.threads(), SAMPLE_TIME);

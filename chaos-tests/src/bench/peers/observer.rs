@@ -22,18 +22,18 @@ const QUERY_MAX: Duration = Duration::from_secs(10);
 
 /// What a producer did in a period of time.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Sample {
+pub(in crate::bench) struct Sample {
     pub(super) records_per_second: f64,
-    pub(super) cores: f64,
+    pub(in crate::bench) cores: f64,
     /// Only from a [`Consumer`].
-    pub(super) reception: Option<Reception>,
+    pub(in crate::bench) reception: Option<Reception>,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Reception {
+pub(in crate::bench) struct Reception {
     /// Time from the send until the consumer has the record.
     pub(super) p50_ms: f64,
-    pub(super) p99_ms: f64,
+    pub(in crate::bench) p99_ms: f64,
     /// Commit markers per second in all topics; with one topic, the transactions.
     pub(super) markers_per_second: f64,
 }

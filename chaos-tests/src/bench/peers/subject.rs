@@ -17,13 +17,13 @@ use crate::{
 /// Timeout for a change of connectors. Kafka Connect refuses requests while it rebalances.
 const CHANGE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
 
-/// A connector that is named after its topic.
-pub(super) struct Connector {
+pub(in crate::bench) struct Connector {
+    pub(super) name: String,
     pub(super) topic: String,
     pub(super) url: String,
 }
 
-pub(super) trait Subject {
+pub(in crate::bench) trait Subject {
     /// Returns the number of connections that it opens to a feed.
     fn subscriptions(&self) -> usize;
     fn create(&self, connectors: &[Connector]) -> Result<()>;
@@ -49,10 +49,10 @@ impl Subject for Cluster {
     }
 
     fn create(&self, connectors: &[Connector]) -> Result<()> {
-        let config = |Connector { topic, url }: &Connector| {
+        let config = |Connector { name, topic, url }: &Connector| {
             // The default limit would be mistaken for the limit of the machine.
             let unlimited = ("twinfeed.websocket.received.per.second.max", "10000000".to_owned());
-            (topic.clone(), vec![("websocket.url", url.clone()), ("kafka.topic", topic.clone()), unlimited])
+            (name.clone(), vec![("websocket.url", url.clone()), ("kafka.topic", topic.clone()), unlimited])
         };
         self.admin.create_all(&connectors.iter().map(config).collect::<Vec<_>>(), TargetState::Running)
     }
@@ -87,9 +87,9 @@ impl Subject for Worker {
     }
 
     fn create(&self, connectors: &[Connector]) -> Result<()> {
-        connectors.iter().try_for_each(|Connector { topic, url }| {
+        connectors.iter().try_for_each(|Connector { name, topic, url }| {
             let config = json!({"connector.class": CONNECTOR, "websocket.url": url, "kafka.topic": topic});
-            let path = format!("/connectors/{topic}/config");
+            let path = format!("/connectors/{name}/config");
             self.change(&Request { method: "PUT", body: Some(config.to_string()), ..Request::get(&path) })
         })
     }

@@ -1,6 +1,6 @@
-//! The table of a comparison. Each ratio is taken within a round, and each figure is the median of the rounds. Pure.
+//! The table of a comparison. Each figure is the median of the rounds, and each ratio is that of two figures. Pure.
 
-use super::{Comparison, Results, SLOW_RATE, SLOW_STREAMS, observer::Sample};
+use super::{Comparison, Results, observer::Sample, slow};
 use crate::bench::{
     BUSY_RATE, TYPICAL_RATE,
     figure::{Figure, cell, digits},
@@ -31,9 +31,14 @@ pub(super) fn table(all: &Comparison) -> Table {
     row("… at transactions per second", &|it| each(&it.typical, commits), Some(each(&all.bare_paced, commits)));
     row(&format!("{busy}/s: CPU, µs per message"), &|it| each(&it.busy, cpu_us), None);
     row("highest rate, messages per second", &|it| it.highest.clone(), None);
-    row(&format!("{SLOW_STREAMS} topics at {SLOW_RATE}/s: cores"), &|it| each(&it.many, |it| Some(it.cores)), None);
+    row(
+        &format!("{} topics at {}/s: cores", slow::STREAMS, slow::RATE),
+        &|it| each(&it.many, |it| Some(it.cores)),
+        None,
+    );
     row("… latency p50, ms", &|it| each(&it.many, p50), None);
     row("… p99, ms", &|it| each(&it.many, p99), None);
+    row("no connector: % of one core", &|it| it.idle_percent.clone(), None);
     row("one connector: requests per transaction", &|it| vec![it.kafka.map(|it| it.requests_per_transaction)], None);
     row("… connections to the broker", &|it| vec![it.kafka.map(|it| it.connections as f64)], None);
     table
@@ -53,8 +58,8 @@ fn median(rounds: &Rounds) -> String {
 }
 
 fn ratio(own: &Rounds, other: &Rounds) -> String {
-    let ratios = own.iter().zip(other).filter_map(|(own, other)| Some((*own)? / (*other)?));
-    cell(Figure::of(ratios).map(|ratio| format!("{:.2}", ratio.median)))
+    let [own, other] = [own, other].map(|rounds| Figure::of(rounds.iter().flatten().copied()));
+    cell(own.zip(other).map(|(own, other)| format!("{:.2}", own.median / other.median)))
 }
 
 #[cfg(test)]
@@ -62,13 +67,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ratios_are_taken_within_rounds_and_failed_rounds_are_shown() {
+    fn a_ratio_is_that_of_the_figures_beside_it_and_failed_rounds_are_shown() {
         let mut all = Comparison::default();
         all.twinfeed.highest = vec![Some(100.0), Some(300.0), Some(200.0), None];
         all.bare.highest = vec![Some(400.0), Some(400.0), Some(250.0), Some(400.0)];
         let text = table(&all).to_string();
         let line = text.lines().find(|line| line.contains("highest rate")).unwrap();
         let cells: Vec<&str> = line.split('|').skip(2).take(5).map(str::trim).collect();
-        assert_eq!(cells, ["200 ±50 % (3 of 4)", "400 ±38 %", "0.75", "-", "-"]);
+        assert_eq!(cells, ["200 ±50 % (3 of 4)", "400 ±38 %", "0.50", "-", "-"]);
     }
 }

@@ -27,11 +27,13 @@ const QUIET_CORES: f64 = 0.15;
 const QUIET_TIME: Duration = Duration::from_millis(300);
 const STOP_MAX: Duration = Duration::from_secs(30);
 
-/// Running connectors with a topic each. Dropping it removes them.
+/// Running connectors. Dropping it removes them.
 pub(super) struct Workload<'a> {
     subject: &'a dyn Subject,
     bootstrap: &'a str,
+    /// Messages per second in all topics.
     rate: u64,
+    connectors: Vec<Connector>,
     // The feed stops first, so that the connectors have little left to write.
     feed: Option<StampedFeed>,
     topics: Topics<'a>,
@@ -40,17 +42,30 @@ pub(super) struct Workload<'a> {
 impl<'a> Workload<'a> {
     /// Returns once all connectors are healthy. `bootstrap` is the address for topics and measurements.
     pub(super) fn start(subject: &'a dyn Subject, bootstrap: &'a str, streams: usize, rate: u64) -> Result<Self> {
-        let topics = Topics::create(bootstrap, streams)?;
+        let workload = Self::start_on(subject, bootstrap, streams, streams, rate)?;
+        workload.wait_until_healthy(START_MAX + START_MAX_EACH * streams as u32)?;
+        Ok(workload)
+    }
+
+    /// Spreads the streams evenly over this many topics, and returns once the connectors are created.
+    pub(super) fn start_on(
+        subject: &'a dyn Subject,
+        bootstrap: &'a str,
+        streams: usize,
+        topics: usize,
+        rate: u64,
+    ) -> Result<Self> {
+        let topics = Topics::create(bootstrap, topics)?;
         let load = FeedLoad { streams, rate, size_bytes: USUAL_BYTES, subscribers: subject.subscriptions() };
         let feed = StampedFeed::start(load)?;
-        let connector = |(stream, topic): (usize, &String)| Connector { topic: topic.clone(), url: feed.url(stream) };
-        let connectors: Vec<Connector> = topics.names.iter().enumerate().map(connector).collect();
-        let workload = Self { subject, bootstrap, rate: rate * streams as u64, feed: Some(feed), topics };
-        subject.create(&connectors)?;
-        wait_for("healthy connectors", START_MAX + START_MAX_EACH * streams as u32, || {
-            sleep_for(Duration::from_millis(100));
-            subject.is_healthy().then_some(())
-        })?;
+        let connector = |(stream, topic): (usize, &String)| Connector {
+            name: format!("{topic}-{stream}"),
+            topic: topic.clone(),
+            url: feed.url(stream),
+        };
+        let connectors = (0..streams).zip(topics.names.iter().cycle()).map(connector).collect();
+        let workload = Self { subject, bootstrap, rate: rate * streams as u64, connectors, feed: Some(feed), topics };
+        subject.create(&workload.connectors)?;
         Ok(workload)
     }
 
@@ -61,10 +76,20 @@ impl<'a> Workload<'a> {
         Ok((0..samples).map(|_| self.sustained(consumer.sample(&|| self.subject.threads(), time)?)).collect())
     }
 
-    /// Takes a sample of the first topic without a consumer.
+    pub(super) fn wait_until_healthy(&self, timeout: Duration) -> Result<()> {
+        wait_for("healthy connectors", timeout, || {
+            // The status of many streams is expensive.
+            sleep_for(Duration::from_millis(100 + 2 * self.connectors.len() as u64));
+            self.subject.is_healthy().then_some(())
+        })
+    }
+
+    /// Takes a sample without a consumer. The first topic stands for all.
     pub(super) fn count(&self, time: Duration) -> Result<Sample> {
         sleep_for(WARM_UP);
-        self.sustained(count(self.bootstrap, &self.topics.names[0], &|| self.subject.threads(), time)?)
+        let sample = count(self.bootstrap, &self.topics.names[0], &|| self.subject.threads(), time)?;
+        let records_per_second = sample.records_per_second * self.topics.names.len() as f64;
+        self.sustained(Sample { records_per_second, ..sample })
     }
 
     fn sustained(&self, sample: Sample) -> Result<Sample> {
@@ -78,7 +103,7 @@ impl<'a> Workload<'a> {
 impl Drop for Workload<'_> {
     fn drop(&mut self) {
         self.feed = None;
-        for connector in &self.topics.names {
+        for Connector { name: connector, .. } in &self.connectors {
             if let Err(error) = self.subject.delete(connector) {
                 eprintln!("cannot delete connector {connector}: {error:#}");
             }
