@@ -139,6 +139,7 @@ impl ExclusiveSessionDetector {
             DetectorState::Trial { .. } if together_ms >= SETTLED_MS => {
                 self.stage = DetectorState::Normal { ends: 0, lifetime_ms: 0, not_before_ms: now_ms + CLEARED_MS };
             }
+            DetectorState::Trial { .. } if both_deliver => self.stage = DetectorState::default(),
             DetectorState::Trial { until_ms, .. } if now_ms >= until_ms => {
                 self.stage = DetectorState::Exclusive { until_ms: now_ms + SUSPEND_MS_MIN, away_ms: SUSPEND_MS_MIN };
                 return Some(SessionVerdict::OneAtATime);
@@ -318,6 +319,20 @@ mod tests {
         server.runs(HOUR);
         assert!(matches!(server.verdicts[..], [_, (_, SessionVerdict::Both)]), "{:?}", server.verdicts);
         assert_eq!((server.exclusive.stage, server.since_ms[1].is_some()), (DetectorState::default(), true));
+    }
+
+    #[test]
+    fn a_trial_ends_as_soon_as_both_subscriptions_deliver_the_same_messages() {
+        let mut exclusive = ExclusiveSessionDetector::default();
+        let other = Some(SubscriptionId(1));
+        exclusive.tick(other, false, 1_000);
+        // The server limits the rate of logins, and the other subscription has just logged in.
+        (2..5).for_each(|second| exclusive.own_ended(EndKind::Rejected, second * 1_000));
+        exclusive.own_began(6_000);
+        exclusive.tick(other, false, 6_000);
+        assert!(exclusive.suspend_ms(6_000) > 0);
+        exclusive.tick(other, true, 7_000);
+        assert_eq!((exclusive.tick(None, false, 60_000), exclusive.suspend_ms(60_000)), (None, 0));
     }
 
     #[test]
