@@ -1,10 +1,7 @@
 //! Makes the number of a node's shared writers follow their load (docs/adr/0048): slow writers merge, and the busiest
 //! stream of a fast writer gets its own. `moves` carries the steps out. Pure: time is an argument.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
     control::{RoleSpec, State, WriterMerge},
@@ -23,9 +20,9 @@ const SLOW_MS_MIN: u64 = 10_000;
 const FAST_MS_MIN: u64 = 3_000;
 /// Merging leaves this many writers for each node, so that the work of a lost node can be split between two others.
 const WRITERS_PER_NODE_MIN: usize = 2;
-/// Limits of a merged writer. Kafka verifies the partitions of a transaction one after the other.
-const STREAMS_MAX: usize = 256;
-const TOPICS_MAX: usize = 32;
+/// Limit of a merged writer. A larger one saves little more, and its periodic checks crowd out its messages when the node is
+/// short of CPU.
+const STREAMS_MAX: usize = 32;
 
 /// A writer that this node owns, with the reports of its streams by connector.
 pub(super) struct OwnedWriter<'a> {
@@ -137,10 +134,8 @@ fn is_current(state: &State, spec: &RoleSpec) -> bool {
 
 /// Returns the number of connectors of both writers, unless one writer would be too small for them.
 fn merged_size(state: &State, pair: [&WriterId; 2]) -> Option<usize> {
-    let names = || pair.into_iter().filter_map(|id| state.writers().get(id)).flat_map(|writer| &writer.connectors);
-    let size = Some(names().count()).filter(|size| *size <= STREAMS_MAX)?;
-    let topics: BTreeSet<_> = names().filter_map(|name| state.connectors().get(name)?.config.topic()).collect();
-    (topics.len() <= TOPICS_MAX).then_some(size)
+    let size = pair.into_iter().filter_map(|id| state.writers().get(id)).map(|writer| writer.connectors.len()).sum();
+    (size <= STREAMS_MAX).then_some(size)
 }
 
 #[cfg(test)]

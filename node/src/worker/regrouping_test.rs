@@ -72,7 +72,7 @@ fn writers_stay_apart_if_they_are_few_busy_large_spilling_aligning_or_not_writin
     assert_eq!(first_step(&cluster(2), |_, _| received(0, 0)), None);
     assert_eq!(first_step(&cluster(8), |_, second| received(6_000 * second, 0)), None);
     assert_eq!(first_step(&cluster(8), |_, second| received(10 * second, 6_000_000 * second)), None, "large messages");
-    assert_eq!(first_step(&cluster(8 * 17), |_, _| received(0, 0)), None, "34 topics");
+    assert_eq!(first_step(&cluster(8 * 17), |_, _| received(0, 0)), None, "34 connectors");
     assert_eq!(first_step(&cluster(8), |_, _| WriterReport::default()), None);
     let mut spilling = received(0, 0);
     spilling.tally.spilled_bytes_max = 1;
