@@ -55,7 +55,7 @@ impl Contacts {
         self.leader_silence() < within
     }
 
-    /// Returns for how long this node has not heard from a leader.
+    /// Returns the time since this node last received a message from a leader.
     pub(super) fn leader_silence(&self) -> Duration {
         self.leader_contact_at.lock().unwrap_or_else(PoisonError::into_inner).map_or(Duration::MAX, |at| at.elapsed())
     }
