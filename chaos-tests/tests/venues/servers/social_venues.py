@@ -160,6 +160,9 @@ class Discord(Venue):
         connection.start(self.request_heartbeat(connection))
 
     async def announce(self, connection):
+        # A standby that cannot log in would be a second fault: the owner then renews alone, and reports a gap.
+        # The owner's login follows the standby's, so it still meets the limit.
+        await asyncio.sleep(self.identified_at + self.identify_seconds - time.monotonic())
         await connection.send(self.control_message(7))
         return True
 
