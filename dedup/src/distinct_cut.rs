@@ -3,14 +3,14 @@
 //! Connections agree on the order within a channel, and often not between channels. Some message then crosses every
 //! position, so there is no clean cut. None is needed if payloads do not repeat: a frame is a copy if its bytes are equal.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
-use crate::Fingerprint;
 use crate::alignment::{CleanCut, EQUAL_FRAMES_MIN, common};
 use crate::evidence::FrameSample;
 use crate::fingerprint::BuildFoldingHasher;
 use crate::ledger::SKEW_MS;
+use crate::{Fingerprint, Shape};
 
 /// Of the frames that both subscriptions have, at most one in this many may be a repeat, as an equal heartbeat is.
 const REPEATS_ONE_IN: usize = 8;
@@ -33,7 +33,8 @@ pub(crate) struct DistinctCut {
 }
 
 /// Compares the subscriptions over a period that leaves the assumed skew at either end. Returns `None` if they have too
-/// few distinct messages in common, or deliver them in the same order, which the other methods judge more strictly.
+/// few distinct messages in common, if a message has just been repeated, or if they deliver in the same order, which the
+/// other methods judge more strictly.
 ///
 /// `are_comparable` tells whether two equal frames arrived while both subscriptions had all their channels.
 pub(crate) fn cut_of_distinct(
@@ -67,6 +68,19 @@ pub(crate) fn cut_of_distinct(
     let joiner_lacks = count_missing(&of_reference[reference_middle.clone()], &of_joiner)?;
     let reference_lacks = count_missing(&of_joiner[middle.clone()], &of_reference)?;
 
+    // An unsettled repeat cannot be told from its settled equals, and would be written twice. That is accepted only for
+    // a heartbeat: a single frame, of a kind that no distinct message has.
+    let settled: HashMap<Fingerprint, Shape, BuildFoldingHasher> =
+        joiner[..middle.end].iter().map(|it| (it.fingerprint, it.shape)).collect();
+    let repeats_data = |unsettled: &[Fingerprint]| {
+        let mut repeats = unsettled.iter().filter(|it| !distinct.contains(it)).filter_map(|it| settled.get(it));
+        let is_data = |shape: &Shape| anchors.iter().any(|anchor| joiner[anchor.joiner].shape == *shape);
+        repeats.next().is_some_and(is_data) || repeats.next().is_some()
+    };
+    if repeats_data(&of_joiner[middle.end..]) || repeats_data(&of_reference[reference_middle.end..]) {
+        return None;
+    }
+
     let in_reference: Fingerprints = of_reference.iter().copied().collect();
     let mut last_settled =
         joiner[middle.clone()].iter().filter(|it| it.at_ms + 2 * SKEW_MS > joiner[middle.end - 1].at_ms);
@@ -91,4 +105,41 @@ fn middle_of(list: &[FrameSample], first: usize, last: usize) -> Option<Range<us
     let end = list.partition_point(|sample| sample.at_ms + SKEW_MS <= list[last].at_ms);
     let middle = list.get(start..end)?;
     (middle.last()?.at_ms >= middle.first()?.at_ms + SKEW_MS).then_some(start..end)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::FrameKind;
+
+    /// Returns whether three seconds of trades have a cut, if `repeat` replaces those at `positions`. The reference swaps
+    /// each pair of messages.
+    fn has_cut(repeat: &str, positions: &[u64]) -> bool {
+        let sample = |position: u64, number: u64| {
+            let payload =
+                if positions.contains(&number) { repeat.to_owned() } else { format!(r#"{{"trade":{number}}}"#) };
+            FrameSample {
+                fingerprint: Fingerprint::of(FrameKind::Text, payload.as_bytes()),
+                content: 0,
+                index: position + 1,
+                at_ms: position * 10,
+                sent_after_ms: None,
+                shape: Shape::of(payload.as_bytes()),
+            }
+        };
+        let [joiner, reference]: [Vec<FrameSample>; 2] =
+            [0, 1].map(|swap| (0..300).map(|position| sample(position, position ^ swap)).collect());
+        cut_of_distinct(&joiner, &reference, |_, _| true).is_some()
+    }
+
+    #[test]
+    fn there_is_no_cut_while_a_repeated_message_is_unsettled() {
+        let trade = r#"{"trade":1000}"#;
+        assert!(has_cut(trade, &[]));
+        assert!(has_cut(trade, &[100, 200]));
+        assert!(!has_cut(trade, &[100, 280]));
+        let other_kind = r#"{"status":"open"}"#;
+        assert!(has_cut(other_kind, &[100, 280]));
+        assert!(!has_cut(other_kind, &[100, 270, 280]));
+    }
 }
