@@ -68,8 +68,8 @@ pub(crate) fn cut_of_distinct(
     let joiner_lacks = count_missing(&of_reference[reference_middle.clone()], &of_joiner)?;
     let reference_lacks = count_missing(&of_joiner[middle.clone()], &of_reference)?;
 
-    // An unsettled repeat cannot be told from its settled equals, and would be written twice. That is accepted only for
-    // a heartbeat: a single frame, of a kind that no distinct message has.
+    // A recent frame that equals a settled one has no entry left to match, so it would be written twice. That is accepted
+    // only for a heartbeat: a single frame, of a kind that no distinct message has.
     let settled: HashMap<Fingerprint, Shape, BuildFoldingHasher> =
         joiner[..middle.end].iter().map(|it| (it.fingerprint, it.shape)).collect();
     let repeats_data = |unsettled: &[Fingerprint]| {
