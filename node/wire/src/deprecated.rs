@@ -27,6 +27,7 @@ pub type Terms = crate::ListenerConfig;
 #[deprecated(note = "renamed to `TrafficCounters`")]
 pub type Traffic = crate::TrafficCounters;
 
+#[cfg(feature = "authority")]
 #[deprecated(note = "renamed to `ca`")]
 pub mod authority {
     pub use crate::ca::*;
@@ -37,6 +38,7 @@ pub mod authority {
     pub type Issued = crate::ca::CertificateAndKey;
 }
 
+#[cfg(feature = "authority")]
 impl crate::ca::ClusterCa {
     #[deprecated(note = "renamed to `generate`")]
     pub fn make(cluster: &str) -> Result<crate::ca::CertificateAndKey, rcgen::Error> {

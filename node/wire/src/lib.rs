@@ -7,11 +7,11 @@
 //! - [`Certificate`], [`CertificateIdentity`]: the names in a certificate;
 //! - [`terminal`]: makes a peer's text safe to print.
 
+#[cfg(feature = "authority")]
 pub mod ca;
 mod certificate;
 mod connection;
 mod credentials;
-#[cfg(feature = "authority")]
 mod deprecated;
 mod dialer;
 mod error;
