@@ -16,7 +16,7 @@ pub const DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/desc
 /// The lowest and the highest cluster version that this release supports.
 pub const CLUSTER_VERSIONS: (u32, u32) = (1, 3);
 
-/// Describes this release for `--version`. `commit` is `TWINFEED_COMMIT` at compile time, which a release sets.
+/// Describes this release for `--version`. `commit` is `TWINFEED_COMMIT` at compile time, from a release or `node/build.rs`.
 pub fn long_version(commit: Option<&str>) -> String {
     let (min, max) = CLUSTER_VERSIONS;
     let commit = commit.filter(|it| !it.is_empty()).unwrap_or("unknown");

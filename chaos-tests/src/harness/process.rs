@@ -156,7 +156,9 @@ fn newer_source(binary: &Path) -> Result<Option<PathBuf>> {
     let sources = escaped.split_whitespace().skip(1).map(|source| PathBuf::from(source.replace('\0', " ")));
     // Skip build script outputs, which are regenerated for other profiles and features.
     let made = binary.parent().context("a directory of binaries")?;
-    Ok(sources.filter(|source| !source.starts_with(made)).find(|source| {
+    // The directories and Git's files that a build script watches say nothing about the code.
+    let is_code = |source: &PathBuf| source.extension().is_some() && !source.starts_with(made);
+    Ok(sources.filter(is_code).find(|source| {
         // A missing file belongs to another working copy or has been removed.
         source.metadata().and_then(|meta| meta.modified()).is_ok_and(|changed| changed > built)
     }))
