@@ -63,8 +63,8 @@ C_LIBRARIES = [
              shared="libsqlite3.so"),
     CLibrary("aws-lc", "aws-lc-sys", "ISC AND Apache-2.0 AND MIT AND BSD-3-Clause", None, "aws-lc/include/openssl/base.h",
              r'#define AWSLC_VERSION_NUMBER_STRING "([\d.]+)"', "aws-lc/LICENSE"),
-    CLibrary("mimalloc", "libmimalloc-sys", "MIT", None, "c_src/mimalloc/v3/include/mimalloc.h",
-             r"#define MI_MALLOC_VERSION (\d)(\d\d)(\d\d)\b", "c_src/mimalloc/v3/LICENSE"),
+    CLibrary("mimalloc", "libmimalloc-sys", "MIT", None, "mimalloc/include/mimalloc.h",
+             r"#define MI_MALLOC_VERSION (\d)(\d\d)(\d\d)\b", "mimalloc/LICENSE"),
 ]  # fmt: skip
 
 # Crates that are named like bindings or declare `links`, but contain no C library.

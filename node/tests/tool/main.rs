@@ -6,4 +6,5 @@ mod kit;
 mod aws;
 mod config_check;
 mod feed;
+mod preloading;
 mod verify;
