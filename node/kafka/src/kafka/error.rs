@@ -158,6 +158,8 @@ pub(crate) fn class(code: Code) -> ErrorClass {
         | Code::BrokerTransportFailure
         | Code::AllBrokersDown
         | Code::Resolve
+        // The client has dropped its brokers, to start again from the bootstrap servers.
+        | Code::DestroyBroker
         // A handshake with a broker that is shutting down also fails with this, so it is not a rejection.
         | Code::SSL
         | Code::TimedOutQueue

@@ -286,5 +286,8 @@ pub(super) fn encoded(topic: Arc<str>, message: &BorrowedMessage<'_>) -> Encoded
 
 /// Returns whether librdkafka recovers from this error without skipping a record: a lost connection.
 pub(super) fn is_transient(error: &KafkaError) -> bool {
-    matches!(error.rdkafka_error_code(), Some(Code::BrokerTransportFailure | Code::AllBrokersDown | Code::Resolve))
+    matches!(
+        error.rdkafka_error_code(),
+        Some(Code::BrokerTransportFailure | Code::AllBrokersDown | Code::Resolve | Code::DestroyBroker)
+    )
 }
