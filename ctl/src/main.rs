@@ -1,5 +1,13 @@
 //! `wsctl`, Twinfeed's command-line client: parses the arguments, runs one command and maps the result to an exit code.
 //! It uses only the admin API, and does not depend on the node's crates beyond the protocol and shared utilities.
+//!
+//! | subject | files |
+//! |---|---|
+//! | a command or flag | `cli.rs`, and one file for each verb in `commands/` |
+//! | JSON output; exit codes | `json.rs`; `error.rs` |
+//! | finding a node that answers | `connection.rs` |
+//! | formats of definition files | `definitions/` |
+//! | the columns of `wsctl status` and `wsctl connector ls` | `commands/connector/mod.rs` |
 
 mod bulk;
 mod cli;

@@ -9,6 +9,16 @@
 //!
 //! For the design, see `docs/architecture.md`, ADR 4 (matching) and ADR 9 (subscriptions that fall behind) in `docs/adr/`.
 //! `tests/takeover_simulation.rs` runs it through random kills, reconnects and silences.
+//!
+//! | subject | files |
+//! |---|---|
+//! | fingerprints; new or duplicate | `identify.rs`; `merge.rs` |
+//! | alignment | `alignment.rs`, `evidence.rs`, `merge/joins.rs` |
+//! | whether a frame is held, written or discarded | `hold_rules.rs` |
+//! | a subscription that is behind | `lag.rs` |
+//! | completeness and gap bounds | `ledger.rs`, with its inputs in `merge/marks.rs` |
+//! | cursors and distributed feeds | `merge/delivery.rs` |
+//! | the standby's frames; a takeover | `retention.rs`; `merge/takeover.rs` |
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 

@@ -5,7 +5,9 @@
 use twinfeed_writer::SpillRequest;
 
 pub(crate) mod api {
-    use crate::{health::Condition, model::report::ClusterView, raft::RaftHandle, telemetry::StateLabel};
+    use twinfeed_cluster::{health::Condition, raft::RaftHandle};
+    use twinfeed_model::report::ClusterView;
+    use twinfeed_telemetry::StateLabel;
 
     #[deprecated(note = "the node's metrics and the admin API report the states")]
     pub fn states(raft: &RaftHandle, view: ClusterView) -> Vec<(String, StateLabel)> {
@@ -47,21 +49,21 @@ pub(crate) mod taps {
 
 impl crate::api::Admin {
     #[deprecated(note = "renamed to `with_authenticator`")]
-    pub fn behind(self, gate: crate::access::Authenticator) -> Self {
+    pub fn behind(self, gate: twinfeed_cluster::access::Authenticator) -> Self {
         self.with_authenticator(gate)
     }
 }
 
 impl crate::taps::Taps {
     #[deprecated(note = "renamed to `publish`")]
-    pub fn show(&self, connector: &str, frames: &[crate::model::frame::Frame], is_stand_in: bool) {
+    pub fn show(&self, connector: &str, frames: &[twinfeed_model::frame::Frame], is_stand_in: bool) {
         self.publish(connector, frames, is_stand_in)
     }
 }
 
 impl crate::pipeline::WriterHandle {
     #[deprecated(note = "renamed to `set_kafka_options`")]
-    pub async fn reach(&self, kafka: crate::kafka::Options) {
+    pub async fn reach(&self, kafka: twinfeed_kafka::kafka::Options) {
         self.set_kafka_options(kafka).await
     }
 }

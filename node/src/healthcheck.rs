@@ -8,13 +8,10 @@ use clap::Args as ClapArgs;
 use http::StatusCode;
 use tokio::net::TcpStream;
 use tower::Service as _;
+use twinfeed_net::{Response, get_over};
+use twinfeed_settings::{ConfigError, NodeConfig, TlsMode};
+use twinfeed_telemetry::cause;
 use twinfeed_wire::{Credentials, Dialer, ExpectedPeer, Protection, WireConnection};
-
-use crate::{
-    config::{self, ConfigError, NodeConfig, TlsMode},
-    net::{Response, get_over},
-    telemetry::cause,
-};
 
 /// Maximum response size to read. A probe returns one line per check.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
@@ -75,7 +72,7 @@ pub fn run(args: &Args) -> ExitCode {
 fn check(args: &Args) -> Result<String, Error> {
     let configured = match args.http {
         Some(_) => None,
-        None => Some(config::load(args.config.as_deref())?.config),
+        None => Some(twinfeed_settings::load(args.config.as_deref())?.config),
     };
     let named = args.http.as_ref().or(configured.as_ref().map(|config| &config.listen.http));
     let address = connectable(named.map_or("", String::as_str));

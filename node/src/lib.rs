@@ -1,15 +1,34 @@
-//! The modules of the Twinfeed daemon, in layers. Imports must point to a strictly lower level; `tests/layering.rs`
-//! enforces it. Most modules are in the crates below this one, and are imported here under the names that they were released with.
+//! The Twinfeed daemon: it runs streams and serves the APIs, with the crates that docs/architecture.md lists.
 //!
-//! | level | modules |
+//! | subject | files |
 //! |---|---|
-//! | 0 | `model` shared types · `telemetry` metrics and logs · `supervise` background jobs · `clock` · `queue` byte-bounded channel · `faults` for tests |
-//! | 1 | `net` outbound connections and HTTP |
-//! | 2 | `control` state machine · `feed` WebSocket input · `records` message conversion · `coverage` the ledger in records · `events` event log · `relay_session` channels · `access` permissions · `taps` live message listeners · `spill` backlogs on disk |
-//! | 3 | `raft` replicated log · `kafka` fenced producer · `relay` standby to owner · `health` condition of streams and nodes · `aws` login to Amazon MSK · `probe` works out a feed's keys |
-//! | 4 | `pipeline` one actor per writer · `coordinator` assignments, on the leader · `registry` schemas for converters · `admin` the operator's use cases |
-//! | 5 | `worker` runs this node's roles · `task` file and database tasks · `config` configuration file and environment · `api` gRPC, REST, page and probes |
-//! | 6 | `node` composition root · `tools` demo, feed, verify · `healthcheck` queries a health probe |
+//! | start-up and shutdown; recovery from one survivor | `node.rs`, `node/`; `node/recover.rs` |
+//! | starting and stopping writers; a connector's keys on their way to the writer | `worker/mod.rs`; `worker/start.rs` |
+//! | merging slow writers, separating a fast stream | `worker/regrouping.rs` decides, and `worker/moves.rs` acts |
+//! | running a writer against feed, relay and Kafka | `pipeline/actor.rs` |
+//! | takeovers; Kafka's errors | `pipeline/producer_init.rs`, `pipeline/tails.rs`; `pipeline/failure.rs` |
+//! | cursors; fresh snapshots; gap flags | `pipeline/cursors.rs`; `pipeline/actor/snapshots.rs`; `pipeline/ledger.rs` |
+//! | filling gaps from an archive | `pipeline/archive/`, `pipeline/actor/archives.rs` |
+//! | order books by HTTP | `pipeline/books.rs`, `pipeline/actor/books.rs` |
+//! | backlogs on disk | `spill/disk.rs` |
+//! | the operator's use cases | `admin/`; the effect of a change in `admin/effect.rs`, size limits in `admin/validation.rs` |
+//! | authenticating a request | `api/guard.rs` |
+//! | gRPC | `api/grpc/`, with the messages in `api/grpc/convert.rs` |
+//! | Kafka Connect's REST API | `api/connect/resource.rs` (routes), `api/connect/openapi.json` |
+//! | errors of the APIs | `admin/error.rs`, mapped in `api/grpc/status.rs` and `api/connect/error.rs` |
+//! | status page | `api/page/` (endpoints), `../page/` (browser) |
+//!
+//! A module imports only from a lower level, which `../tests/layering.rs` enforces. The levels span the daemon's crates:
+//!
+//! | level | in this crate | in the crates below |
+//! |---|---|---|
+//! | 0 | | `model`, `telemetry`; `supervise`, `clock`, `queue` and `faults` of runtime |
+//! | 1 | | `net` |
+//! | 2 | `taps`, `spill` | `websocket`; `control`, `events`, `relay_session` and `access` of cluster; `records` and `coverage` of kafka |
+//! | 3 | `probe` | `raft`, `relay` and `health` of cluster; `kafka` and `aws` of kafka |
+//! | 4 | `pipeline`, `admin` | `coordinator` of cluster; `registry` of tasks |
+//! | 5 | `worker`, `api` | `settings`; `task` of tasks |
+//! | 6 | `node`, `healthcheck` | `tools` |
 
 mod admin;
 pub mod api;
@@ -22,15 +41,12 @@ pub mod spill;
 pub mod taps;
 pub mod worker;
 
-use twinfeed_cluster::health;
+// The released paths of modules that are now in other crates. The daemon imports them from those crates.
 pub use twinfeed_cluster::{access, control, coordinator, events, raft, relay, relay_session};
-use twinfeed_kafka::coverage;
 pub use twinfeed_kafka::{aws, kafka, records};
 pub use twinfeed_model as model;
-use twinfeed_net as net;
 pub use twinfeed_runtime::{clock, faults, queue, supervise};
 pub use twinfeed_settings as config;
-use twinfeed_tasks::{registry, task};
 pub use twinfeed_telemetry as telemetry;
 pub use twinfeed_tools as tools;
 pub use twinfeed_websocket as feed;

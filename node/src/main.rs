@@ -3,7 +3,8 @@
 use std::{process::ExitCode, sync::LazyLock};
 
 use clap::{CommandFactory as _, Parser, Subcommand};
-use twinfeed_node::{config, healthcheck, node, tools};
+use twinfeed_node::{healthcheck, node};
+use twinfeed_tools::{compare, demo, feed, shell, tls, verify};
 
 /// The C library's allocator would keep hundreds of megabytes of unused memory after a burst (docs/adr/0029).
 #[global_allocator]
@@ -30,23 +31,23 @@ enum Command {
     /// Turn a stopped node into a cluster of one, after a majority of the nodes is lost for good
     Recover(node::recover::Args),
     /// Demonstrate a three-node cluster that survives kills of the owner, in one terminal
-    Demo(tools::demo::Args),
+    Demo(demo::Args),
     /// Serve a numbered A/B test feed, or replay a capture
-    Feed(Box<tools::feed::Command>),
+    Feed(Box<feed::Command>),
     /// Read a topic independently and report lost, duplicated or reordered messages
-    Verify(tools::verify::Args),
+    Verify(verify::Args),
     /// Check that two topics received the same records, such as Kafka Connect's and Twinfeed's
-    Compare(tools::compare::Args),
+    Compare(compare::Args),
     /// Create and renew a CA and certificates, for a cluster without an existing CA
     #[command(subcommand)]
-    Tls(tools::tls::Command),
+    Tls(tls::Command),
     /// Check, print or document the node's configuration
     #[command(subcommand)]
-    Config(config::Command),
+    Config(twinfeed_settings::Command),
     /// Print a shell script that completes commands and options
-    Completion(tools::shell::CompletionArgs),
+    Completion(shell::CompletionArgs),
     /// Print the manual page
-    Man(tools::shell::ManArgs),
+    Man(shell::ManArgs),
 }
 
 pub(crate) fn main() -> ExitCode {
@@ -55,16 +56,14 @@ pub(crate) fn main() -> ExitCode {
         Command::Standalone(args) => node::standalone::run(&args),
         Command::Healthcheck(args) => healthcheck::run(&args),
         Command::Recover(args) => node::recover::run(&args),
-        Command::Demo(args) => tool(tools::demo::run(args)),
+        Command::Demo(args) => tool(demo::run(args)),
         Command::Feed(command) => tool(async { command.run().await.map(|()| true) }),
-        Command::Verify(args) => tool(tools::verify::run(args)),
-        Command::Compare(args) => tool(async { tools::compare::run(&args) }),
-        Command::Tls(command) => tools::tls::run(command),
-        Command::Config(command) => config::run(command).unwrap_or(ExitCode::FAILURE),
-        Command::Completion(args) => {
-            tool(async { tools::shell::completion(&args, Arguments::command()).map(|()| true) })
-        }
-        Command::Man(args) => tool(async { tools::shell::man(&args, Arguments::command()).map(|()| true) }),
+        Command::Verify(args) => tool(verify::run(args)),
+        Command::Compare(args) => tool(async { compare::run(&args) }),
+        Command::Tls(command) => tls::run(command),
+        Command::Config(command) => twinfeed_settings::run(command).unwrap_or(ExitCode::FAILURE),
+        Command::Completion(args) => tool(async { shell::completion(&args, Arguments::command()).map(|()| true) }),
+        Command::Man(args) => tool(async { shell::man(&args, Arguments::command()).map(|()| true) }),
     }
 }
 

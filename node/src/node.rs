@@ -13,45 +13,50 @@ pub mod recover;
 mod rollout_gate;
 pub mod standalone;
 
-pub use crate::deprecated::node::*;
 use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
 
 use clap::Args as ClapArgs;
 use futures_util::FutureExt as _;
+use listeners::{Listeners, serve};
+use options::{admin_limits, dial_options, kafka_options, raft_options, seal, settings, task_settings};
+use standalone::Setup;
 use tokio::{
     runtime::Runtime,
     sync::{mpsc, watch},
 };
 use tokio_util::sync::CancellationToken;
+use twinfeed_cluster::{
+    access::IssuerKeys,
+    coordinator::{self, Leaving, PresenceClient, PresenceServer},
+    events::{self, EventLog, Journal},
+    raft::{self, RaftHandle},
+    relay::{self, RelayServer},
+};
+use twinfeed_kafka::{
+    aws::{MskLogin, Token},
+    kafka,
+};
+use twinfeed_model::{event::Event, report::ClusterView, task::TaskReports};
 use twinfeed_proto::internal::{
     Envelope, presence_service_server::PresenceServiceServer, relay_service_server::RelayServiceServer,
 };
+use twinfeed_runtime::{
+    clock::wall_ms,
+    supervise::{self, JobError, JobKind, Runtimes, Spawner, Supervisor},
+};
+use twinfeed_settings::{LoadedConfig, MetricsAccess, NodeConfig, PreparedConfig};
+use twinfeed_tasks::task::TaskWorker;
+use twinfeed_telemetry::{Metrics, levels::Levels, otlp::Export};
 use twinfeed_wire::{ConnectionPeer, Listener};
 
-use listeners::{Listeners, serve};
-use options::{admin_limits, dial_options, kafka_options, raft_options, seal, settings, task_settings};
-use standalone::Setup;
-
+pub use crate::deprecated::node::*;
 use crate::{
-    access::IssuerKeys,
     api::{
         self, Admin,
         connect::{Connect, FetchClusterId},
         http,
     },
-    aws::{MskLogin, Token},
-    clock::wall_ms,
-    config::{self, LoadedConfig, MetricsAccess, NodeConfig, PreparedConfig},
-    coordinator::{self, Leaving, PresenceClient, PresenceServer},
-    events::{self, EventLog, Journal},
-    kafka,
-    model::{event::Event, report::ClusterView, task::TaskReports},
-    raft::{self, RaftHandle},
-    relay::{self, RelayServer},
     spill::SpillStore,
-    supervise::{self, JobError, JobKind, Runtimes, Spawner, Supervisor},
-    task::TaskWorker,
-    telemetry::{self, Metrics, levels::Levels, otlp::Export},
     worker::{Settings, Worker},
 };
 
@@ -75,7 +80,7 @@ pub struct Args {
 
 /// Runs a node until it receives a signal. The exit code is 0, 1 after a failure, or 78 for an invalid configuration.
 pub fn run(args: &Args) -> ExitCode {
-    match config::load(args.config.as_deref()) {
+    match twinfeed_settings::load(args.config.as_deref()) {
         Ok(loaded) => run_loaded(loaded, args.exit_with_stdin, None),
         Err(error) => refuse(&error),
     }
@@ -84,11 +89,11 @@ pub fn run(args: &Args) -> ExitCode {
 /// Reports an invalid configuration.
 fn refuse(error: &dyn std::error::Error) -> ExitCode {
     print_error(error);
-    ExitCode::from(config::EXIT_CODE)
+    ExitCode::from(twinfeed_settings::EXIT_CODE)
 }
 
 fn run_loaded(loaded: LoadedConfig, exit_with_stdin: bool, setup: Option<Setup>) -> ExitCode {
-    let levels = match telemetry::logging::init(&loaded.config.log) {
+    let levels = match twinfeed_telemetry::logging::init(&loaded.config.log) {
         Ok(levels) => levels,
         Err(error) => return refuse(&error),
     };
@@ -350,8 +355,8 @@ fn summarize(every: Duration, metrics: &Metrics, spawner: &Spawner) {
     let metrics = metrics.clone();
     spawner.spawn(JobKind::Summary, "summary", move |_| async move {
         tokio::join!(
-            telemetry::summary::log_periodically(metrics, every),
-            telemetry::repeats::report_periodically(every)
+            twinfeed_telemetry::summary::log_periodically(metrics, every),
+            twinfeed_telemetry::repeats::report_periodically(every)
         );
         Ok(())
     });

@@ -5,8 +5,6 @@
 
 mod backfills;
 
-pub(crate) use self::backfills::{BackfillCounts, BackfillRequest, Backfills};
-pub use crate::deprecated::taps::*;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -16,8 +14,10 @@ use std::{
 };
 
 use tokio::sync::broadcast::{self, error::RecvError};
+use twinfeed_model::frame::Frame;
 
-use crate::model::frame::Frame;
+pub(crate) use self::backfills::{BackfillCounts, BackfillRequest, Backfills};
+pub use crate::deprecated::taps::*;
 
 /// Number of reads that a tap may lag behind. Each holds at most one batch from a connection.
 const READS_MAX: usize = 64;
@@ -122,9 +122,9 @@ impl Drop for Tap {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use twinfeed_model::frame::FrameKind;
 
     use super::*;
-    use crate::model::frame::FrameKind;
 
     fn frame(payload: &'static str) -> Frame {
         Frame { kind: FrameKind::Text, payload: Bytes::from_static(payload.as_bytes()), received_at_ns: 1 }

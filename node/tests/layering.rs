@@ -19,7 +19,7 @@ const LEVELS: [(&str, u8); 36] = [
     ("faults", 0),
     ("net", 1),
     ("control", 2),
-    ("feed", 2),
+    ("websocket", 2),
     ("records", 2),
     ("coverage", 2),
     ("events", 2),
@@ -40,7 +40,7 @@ const LEVELS: [(&str, u8); 36] = [
     ("api", 5),
     ("worker", 5),
     ("task", 5),
-    ("config", 5),
+    ("settings", 5),
     ("node", 6),
     ("tools", 6),
     ("healthcheck", 6),
@@ -49,11 +49,14 @@ const LEVELS: [(&str, u8); 36] = [
     ("faulty", 7),
 ];
 
-/// The crates that have several of these modules. `telemetry`, `config` and `tools` are one crate each, whose imports its manifest limits.
+/// The crates that have several of these modules. The imports of the others are limited by their manifests.
 const MODULE_ROOTS: [&str; 4] = ["node/src/", "node/cluster/src/", "node/kafka/src/", "node/tasks/src/"];
 
+/// The crates that are one module each, without the prefix `twinfeed_`.
+const WHOLE_CRATES: [&str; 6] = ["model", "telemetry", "net", "websocket", "settings", "tools"];
+
 /// Words that a file may contain only if its path starts with one of the prefixes; `//` comments do not count.
-const ONLY_IN: [(&[&str], &[&str], &str); 7] = [
+const ONLY_IN: [(&[&str], &[&str], &str); 6] = [
     (
         &["twinfeed_proto::admin"],
         &["node/src/api/grpc/", "node/tools/src/"],
@@ -64,23 +67,11 @@ const ONLY_IN: [(&[&str], &[&str], &str); 7] = [
         &["node/runtime/src/supervise.rs", "node/jdbc/src/connection/background.rs"],
         "tasks are spawned only in supervise.rs",
     ),
-    (
-        &["twinfeed_net", "twinfeed_websocket"],
-        &[
-            "node/src/lib.rs",
-            "node/kafka/src/lib.rs",
-            "node/tasks/src/lib.rs",
-            "node/settings/src/lib.rs",
-            "node/tools/src/lib.rs",
-            "node/websocket/",
-        ],
-        "a module imports these crates as `crate::net` and `crate::feed`, so that their levels are checked",
-    ),
     (&["prometheus_client"], &["node/telemetry/src/"], "only telemetry names metrics"),
     (
         &["env::var", "env::vars"],
         &["node/settings/src/", "node/net/src/secrets.rs", "node/runtime/src/faults/armed.rs"],
-        "config reads the environment; net/secrets resolves ${env:} references; faults are armed by it",
+        "settings reads the environment; net/secrets resolves ${env:} references; faults are armed by it",
     ),
     (&["rdkafka::"], &["node/kafka/src/kafka/", "node/tools/src/"], "librdkafka stays in the kafka module"),
     (&["openraft::"], &["node/cluster/src/raft/"], "openraft stays in the raft module"),
@@ -185,12 +176,26 @@ fn level(room: &str) -> Option<u8> {
     LEVELS.iter().find(|(name, _)| *name == room).map(|(_, level)| *level)
 }
 
-/// Returns the top-level modules that a file names through `crate::`, `twinfeed_node::` or enough `super::`.
+/// Returns the modules of `LEVELS` that a file names, in its own crate or in another.
 fn imports(source: &Source) -> BTreeSet<String> {
     let code = source.code();
+    let others = ["twinfeed_runtime::", "twinfeed_cluster::", "twinfeed_kafka::", "twinfeed_tasks::"];
+    let mut modules = &own_imports(source) | &names_below(&code, &others);
+    modules
+        .extend(WHOLE_CRATES.into_iter().filter(|name| code.contains(&format!("twinfeed_{name}"))).map(str::to_owned));
+    // A module re-exports its own deprecated aliases, which are kept in one file.
+    modules.retain(|module| level(module).is_some() && module != "deprecated");
+    modules
+}
+
+/// Returns what a file names through `crate::`, `twinfeed_node::` or enough `super::`.
+fn own_imports(source: &Source) -> BTreeSet<String> {
+    names_below(&source.code(), &["crate::", "twinfeed_node::", &"super::".repeat(source.depth())])
+}
+
+fn names_below(code: &str, roots: &[&str]) -> BTreeSet<String> {
     let mut modules = BTreeSet::new();
-    let above = "super::".repeat(source.depth());
-    for root in ["crate::", "twinfeed_node::", above.as_str()] {
+    for root in roots {
         for (at, _) in code.match_indices(root) {
             let before = code[..at].chars().next_back();
             // Inside a string it is the name of a logger.
@@ -199,8 +204,6 @@ fn imports(source: &Source) -> BTreeSet<String> {
             }
         }
     }
-    // A module re-exports its own deprecated aliases, which are kept in one file.
-    modules.retain(|room| level(room).is_some() && room != "deprecated");
     modules
 }
 
@@ -362,6 +365,12 @@ fn check_imports(source: &Source, found: &mut Vec<String>) {
         found.push(format!("{path}: module `{room}` has no level; give it one here and in node/src/lib.rs"));
         return;
     };
+    if path.starts_with("node/src/") {
+        let library = include_str!("../src/lib.rs");
+        for name in own_imports(source).iter().filter(|name| !library.contains(&format!("mod {name};"))) {
+            found.push(format!("{path}: `crate::{name}` is only a released path: import it from its own crate"));
+        }
+    }
     for import in imports(source).iter().filter(|import| *import != room) {
         if level(import).is_some_and(|other| other >= own) {
             found.push(format!("{path}: `{room}` must not import `{import}`: an import points to a lower level"));
@@ -439,6 +448,20 @@ fn the_level_table_matches_lib_rs() {
 }
 
 #[test]
+fn the_files_in_the_table_of_a_crate_exist() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let mut named = Vec::new();
+    for source in workspace().iter().filter(|it| it.path.ends_with("src/lib.rs") || it.path.ends_with("src/main.rs")) {
+        let rows = source.text.lines().filter(|line| line.starts_with("//! |"));
+        let quoted = rows.flat_map(|row| row.split('`').skip(1).step_by(2));
+        let files = quoted.filter(|text| text.ends_with(".rs") || text.contains('/'));
+        named.extend(files.map(|file| root.join(&source.path).with_file_name(file)));
+    }
+    let missing: Vec<_> = named.iter().filter(|path| !path.exists()).collect();
+    assert!(named.len() > 100 && missing.is_empty(), "of {} files, these do not exist: {missing:#?}", named.len());
+}
+
+#[test]
 fn pure_crates_do_not_depend_on_a_runtime() {
     let dedup = include_str!("../../dedup/Cargo.toml");
     let dependencies = dedup.split("[dependencies]").nth(1).unwrap().split("\n[").next().unwrap();
@@ -472,10 +495,12 @@ fn each_rule_catches_its_seeded_violation() {
     let long = format!("//! x\nfn long() {{\n{}}}\n", "    work();\n".repeat(FUNCTION_LINES_MAX));
     let seeded = [
         ("node/kafka/src/records/a.rs", "//! x\nuse crate::kafka::Error;\n", "must not import `kafka`"),
-        ("node/src/pipeline/a.rs", "//! x\nuse crate::{\n    model::ids,\n    api::{self, A},\n};\n", "import `api`"),
+        ("node/src/pipeline/a.rs", "//! x\nuse crate::{\n    spill::ids,\n    api::{self, A},\n};\n", "import `api`"),
         ("node/cluster/src/control/mod.rs", "//! x\nfn f() { super::worker::go() }\n", "import `worker`"),
         ("node/kafka/src/records/a.rs", "//! x\nuse super::super::api;\n", "must not import `api`"),
-        ("node/cluster/src/control/a.rs", "//! x\nuse twinfeed_websocket::Session;\n", "their levels are checked"),
+        ("node/cluster/src/control/a.rs", "//! x\nuse twinfeed_websocket::Session;\n", "import `websocket`"),
+        ("node/src/taps/a.rs", "//! x\nuse twinfeed_cluster::{raft, A};\n", "import `raft`"),
+        ("node/src/worker/a.rs", "//! x\nuse crate::feed::Session;\n", "only a released path"),
         ("node/src/attic/a.rs", "//! x\n", "has no level"),
         ("node/cluster/src/control/a.rs", "//! x\nuse std::time::Instant;\n", "time is an argument"),
         ("node/src/worker/a.rs", "//! x\nfn f() { tokio::spawn(g()); }\n", "only in supervise"),
@@ -494,7 +519,7 @@ fn each_rule_catches_its_seeded_violation() {
         let found = violations(&[Source { path: path.to_owned(), text: text.to_owned() }]);
         assert!(found.len() == 1 && found[0].contains(expected), "{path}: {found:?} instead of `{expected}`");
     }
-    let innocent = "//! x\n// crate::raft in a comment\nuse crate::{model, kafka::{self, Error}};\nuse super::batch;\n\
+    let innocent = "//! x\n// crate::raft in a comment\nuse twinfeed_kafka::{aws, kafka::{self, Error}};\nuse super::batch;\n\
                     #[cfg(test)]\nmod tests { use crate::raft; }\n";
     let found = violations(&[Source { path: "node/src/pipeline/a.rs".to_owned(), text: innocent.to_owned() }]);
     assert!(found.is_empty(), "{found:?}");

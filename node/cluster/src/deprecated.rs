@@ -83,7 +83,7 @@ impl crate::access::Authenticator {
     #[deprecated(note = "renamed to `authenticate`")]
     pub fn identify(
         &self,
-        tokens: &BTreeMap<String, crate::model::access::Token>,
+        tokens: &BTreeMap<String, twinfeed_model::access::Token>,
         shown: crate::access::PresentedCredentials<'_>,
         now_ms: u64,
     ) -> Result<crate::access::Principal, crate::access::Denial> {
@@ -115,16 +115,16 @@ impl crate::access::Principal {
 
 impl crate::events::EventLog {
     #[deprecated(note = "renamed to `receive`")]
-    pub fn hear(&self, event: crate::model::event::NumberedEvent) {
+    pub fn hear(&self, event: twinfeed_model::event::NumberedEvent) {
         self.receive(event)
     }
 
     #[deprecated(note = "renamed to `next_batch`")]
     pub fn tell(
         &self,
-        watermarks: &mut crate::model::event::EventWatermarks,
+        watermarks: &mut twinfeed_model::event::EventWatermarks,
         bytes_max: usize,
-    ) -> Vec<Arc<crate::model::event::NumberedEvent>> {
+    ) -> Vec<Arc<twinfeed_model::event::NumberedEvent>> {
         self.next_batch(watermarks, bytes_max)
     }
 
@@ -136,7 +136,7 @@ impl crate::events::EventLog {
 
 impl crate::control::State {
     #[deprecated(note = "renamed to `writer_redundancy`")]
-    pub fn reads(&self, writer: &crate::model::connector::Writer) -> crate::model::connector::Redundancy {
+    pub fn reads(&self, writer: &twinfeed_model::connector::Writer) -> twinfeed_model::connector::Redundancy {
         self.writer_redundancy(writer)
     }
 }

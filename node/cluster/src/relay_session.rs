@@ -3,14 +3,13 @@
 //!
 //! The messages of a stream's ledger travel in the same queues, as notes whose subject is the stream.
 
-pub use crate::deprecated::relay_session::*;
-use crate::{
-    model::{
-        ids::{Epoch, NodeId, StreamId},
-        relay::{OwnerMessage, StandbyMessage},
-    },
-    queue::{Queued, Receiver, Sender, Weight, channel},
+use twinfeed_model::{
+    ids::{Epoch, NodeId, StreamId},
+    relay::{OwnerMessage, StandbyMessage},
 };
+use twinfeed_runtime::queue::{Queued, Receiver, Sender, Weight, channel};
+
+pub use crate::deprecated::relay_session::*;
 
 /// Maximum bytes queued in one direction at each end; a single larger message is also admitted. Equal to the session's
 /// HTTP/2 window.

@@ -3,11 +3,10 @@
 
 use std::{net::IpAddr, path::PathBuf};
 
+use twinfeed_kafka::aws::{Authorization, Credentials, Options, ServiceUrl, Source, parse_time};
+use twinfeed_model::{connector::Config, secret::Secret};
+
 use super::{NodeConfig, check::Checker, kafka_login, source::Problem};
-use crate::{
-    aws::{Authorization, Credentials, Options, ServiceUrl, Source, parse_time},
-    model::{connector::Config, secret::Secret},
-};
 
 const KEY: &str = "kafka.aws_credentials";
 const REGION_KEY: &str = "kafka.aws_region";

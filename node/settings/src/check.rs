@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use twinfeed_telemetry::logging;
 use twinfeed_wire::is_name;
 
 use super::{
@@ -10,7 +11,6 @@ use super::{
     keys::{self, Shape},
     source::{Problem, RawValue, ValueOrigin, Values},
 };
-use crate::telemetry::logging;
 
 /// Reads validated values and collects the problems.
 pub(super) struct Checker<'a> {

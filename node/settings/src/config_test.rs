@@ -1,7 +1,8 @@
 //! Tests of `config.rs`: sources and their precedence, reporting all problems at once, and the generated documentation.
 
+use twinfeed_model::network::{LOOPBACK, PRIVATE};
+
 use super::*;
-use crate::model::network::{LOOPBACK, PRIVATE};
 
 fn environment(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()

@@ -3,16 +3,14 @@
 use std::path::PathBuf;
 
 use twinfeed_connectors::AllowedPaths;
+use twinfeed_kafka::kafka;
+use twinfeed_model::{
+    classes::CONSUMER_OVERRIDE_PREFIX, connector::Config, defaults::is_converter_key,
+    spec_keys::PRODUCER_OVERRIDE_PREFIX,
+};
+use twinfeed_net::SecretScope;
 
 use super::{NodeConfig, check::Checker};
-use crate::{
-    kafka,
-    model::{
-        classes::CONSUMER_OVERRIDE_PREFIX, connector::Config, defaults::is_converter_key,
-        spec_keys::PRODUCER_OVERRIDE_PREFIX,
-    },
-    net::SecretScope,
-};
 
 const DEFAULTS: &str = "connector_defaults";
 

@@ -7,8 +7,9 @@ use std::{
     path::Path,
 };
 
+use twinfeed_telemetry::cause;
+
 use super::source::{Problem, ValueOrigin, Values};
-use crate::telemetry::cause;
 
 /// The results of the checks so far.
 pub(super) struct Findings<'a> {

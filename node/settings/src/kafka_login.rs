@@ -1,7 +1,7 @@
 //! Checks that the SASL properties describe a login that can succeed. librdkafka accepts several that cannot, and
 //! words its refusals for developers. Pure. No message quotes a value.
 
-use crate::model::connector::Config;
+use twinfeed_model::connector::Config;
 
 /// librdkafka's two names for the mechanism.
 pub(super) const MECHANISM_NAMES: [&str; 2] = ["sasl.mechanism", "sasl.mechanisms"];

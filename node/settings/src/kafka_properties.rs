@@ -3,17 +3,16 @@
 
 use std::path::Path;
 
-use super::{Kafka, findings::Findings, kafka_login, secrets};
-use crate::{
-    kafka,
-    model::{
-        connector::Config,
-        ids::ClusterId,
-        redaction::redacted_config,
-        secret::{HIDDEN, Secret},
-    },
-    net::SecretSources,
+use twinfeed_kafka::kafka;
+use twinfeed_model::{
+    connector::Config,
+    ids::ClusterId,
+    redaction::redacted_config,
+    secret::{HIDDEN, Secret},
 };
+use twinfeed_net::SecretSources;
+
+use super::{Kafka, findings::Findings, kafka_login, secrets};
 
 const KEY: &str = "kafka.properties";
 /// Replaces a value that cannot be resolved, if its property has no default. It is valid as text and as a number.

@@ -1,7 +1,13 @@
 //! The node's configuration: defaults, overridden by one TOML file, overridden by the environment. No other module reads
 //! configuration files or environment variables. `load` reports every problem of the text at once, and `prepare` every
 //! problem of the files and secrets that it names, before any port is bound. Other modules have their own option types,
-//! which `node.rs` builds from this configuration.
+//! which the daemon builds from this configuration.
+//!
+//! | subject | files |
+//! |---|---|
+//! | a key, with its default and documentation | `keys.rs`; its field is in this file |
+//! | checks of files, secrets and Kafka clients | `preflight.rs` |
+//! | the variables of a login to Amazon MSK | `aws_login.rs` |
 
 mod aws_login;
 mod check;
@@ -29,25 +35,6 @@ use std::{
     time::Duration,
 };
 
-use thiserror::Error;
-use twinfeed_cluster::access;
-use twinfeed_kafka::{aws, kafka};
-use twinfeed_model as model;
-use twinfeed_net as net;
-use twinfeed_telemetry as telemetry;
-use twinfeed_wire::TlsFiles;
-
-use crate::{
-    access::{CertificateRule, ClaimRule},
-    model::{
-        connector::Config,
-        network::{Network, ports},
-        secret::{PROVIDERS_HINT, Secret},
-    },
-    telemetry::{CompatNames, logging, otlp},
-};
-
-pub use crate::deprecated::config::*;
 use aws_login::AwsLogin;
 use check::Checker;
 pub use command::{Command, run};
@@ -57,7 +44,18 @@ pub use preflight::PreparedConfig;
 pub use reference::{document, paths, variables};
 pub use source::Problem;
 use source::{RawValue, ValueOrigin, Values};
+use thiserror::Error;
+use twinfeed_cluster::access::{CertificateRule, ClaimRule};
+use twinfeed_model::{
+    connector::Config,
+    network::{Network, ports},
+    secret::{PROVIDERS_HINT, Secret},
+};
+use twinfeed_telemetry::{CompatNames, logging, otlp};
+use twinfeed_wire::TlsFiles;
 pub use worker::WorkerFile;
+
+pub use crate::deprecated::config::*;
 
 /// Exit code for an invalid configuration (EX_CONFIG in sysexits.h). A restart will not help.
 pub const EXIT_CODE: u8 = 78;

@@ -2,12 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use twinfeed_kafka::aws::{Authorization, Source};
+use twinfeed_model::secret::{Secret, SecretPart};
+use twinfeed_net::NodeSecrets;
+
 use super::{LoadedConfig, NodeConfig, aws_login::AwsLogin};
-use crate::{
-    aws::{Authorization, Source},
-    model::secret::{Secret, SecretPart},
-    net::NodeSecrets,
-};
 
 /// The Kafka properties whose values are secret.
 const KAFKA_VALUES: [&str; 9] = [

@@ -3,12 +3,10 @@
 use std::{fs, os::unix::fs::symlink, path::PathBuf};
 
 use tempfile::TempDir;
+use twinfeed_model::secret::Secret;
+use twinfeed_net::{Redactor, SecretReader};
 
-use crate::{
-    self as config, PreparedConfig,
-    model::secret::Secret,
-    net::{Redactor, SecretReader},
-};
+use crate::{self as config, PreparedConfig};
 
 const NODE_TOML: &str = r#"
     data_dir = "DIR/data"
@@ -134,6 +132,6 @@ async fn a_scoped_secret_is_readable_only_by_the_connectors_of_its_rules() {
     assert_eq!(node.read("b-1", "${file:DIR/team-a/shared}").await.as_deref(), Ok("of a and b"));
     assert_eq!(node.read("b-2", "${file:DIR/open}").await.as_deref(), Ok("for all"));
     for rule in ["team-a=a-*", "/s/team-*=a-*", "/s/a.properties:key=a", "/s/a=", "/s/a"] {
-        assert!(rule.parse::<crate::net::SecretScope>().is_err(), "{rule}");
+        assert!(rule.parse::<twinfeed_net::SecretScope>().is_err(), "{rule}");
     }
 }

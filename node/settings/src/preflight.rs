@@ -3,6 +3,10 @@
 
 use std::{fs, path::Path, time::SystemTime};
 
+use twinfeed_cluster::access::IssuerKeys;
+use twinfeed_kafka::aws::{self, Authorization, Source};
+use twinfeed_net::SecretAccess;
+use twinfeed_telemetry::cause;
 use twinfeed_wire::{Credentials, Error as WireError, ExpectedNode, TlsFiles};
 
 use super::{
@@ -11,12 +15,6 @@ use super::{
     findings::Findings,
     kafka_properties, own_secrets, secrets,
     source::Problem,
-};
-use crate::{
-    access::IssuerKeys,
-    aws::{self, Authorization, Source},
-    net::SecretAccess,
-    telemetry::cause,
 };
 
 /// Maximum size of a key set, in bytes. A real one has a few dozen KiB at most.

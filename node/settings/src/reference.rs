@@ -4,16 +4,16 @@
 use std::{collections::BTreeSet, fmt::Write};
 
 use twinfeed_config::KeyKind;
-
-use super::{
-    keys::{KEYS, Key, Shape},
-    source::{RawValue, Values},
-};
-use crate::model::{
+use twinfeed_model::{
     classes::{ALL_CLASSES, all_tables},
     connector::Config,
     redaction::redacted_config,
     secret::{HIDDEN, Secret},
+};
+
+use super::{
+    keys::{KEYS, Key, Shape},
+    source::{RawValue, Values},
 };
 
 /// Renders the documentation of all keys as Markdown.

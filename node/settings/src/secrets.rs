@@ -6,14 +6,13 @@ use std::{
     path::{self, Path},
 };
 
-use super::{NodeConfig, Secrets, findings::Findings};
-use crate::{
-    model::{
-        connector::Config,
-        secret::{Secret, SecretPart},
-    },
-    net::SecretSources,
+use twinfeed_model::{
+    connector::Config,
+    secret::{Secret, SecretPart},
 };
+use twinfeed_net::SecretSources;
+
+use super::{NodeConfig, Secrets, findings::Findings};
 
 /// Minimum length of a secret: 96 random bits in base64.
 const SECRET_BYTES_MIN: usize = 16;

@@ -5,10 +5,10 @@ use std::{path::PathBuf, time::Duration};
 
 use http::{HeaderName, HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
+use twinfeed_telemetry::otlp::Options;
 use twinfeed_wire::TlsFiles;
 
 use super::source::Problem;
-use crate::telemetry::otlp::Options;
 
 /// OpenTelemetry's default.
 const TIMEOUT_MS: u64 = 10_000;

@@ -5,12 +5,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use twinfeed_model::defaults::is_converter_key;
+
 use super::{
     ConfigError, LoadedConfig, environment, exposure,
     source::{self, Problem, RawValue, ValueOrigin, Values},
     validate, worker_security,
 };
-use crate::model::defaults::is_converter_key;
 
 const BOOTSTRAP: &str = "bootstrap.servers";
 const OFFSETS_FILE: &str = "offset.storage.file.filename";

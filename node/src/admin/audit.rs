@@ -2,15 +2,14 @@
 
 use std::fmt::Write as _;
 
-use super::changes::{self, KeyChange};
-use crate::{
-    control::State,
-    model::{
-        access::Token,
-        command::Command,
-        connector::{Config, TargetState},
-    },
+use twinfeed_cluster::control::State;
+use twinfeed_model::{
+    access::Token,
+    command::Command,
+    connector::{Config, TargetState},
 };
+
+use super::changes::{self, KeyChange};
 
 /// Maximum length of one value, and of a list of values, in characters. The connector itself has the full values.
 const VALUE_MAX: usize = 200;

@@ -4,13 +4,11 @@ use tokio::{
     sync::oneshot,
     time::{Instant, timeout_at},
 };
+use twinfeed_model::spec::FeedOptions;
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{Admin, Caller, Error, inspection::find_running};
-use crate::{
-    clock::wall_ms,
-    model::spec::FeedOptions,
-    taps::{BackfillCounts, BackfillRequest},
-};
+use crate::taps::{BackfillCounts, BackfillRequest};
 
 impl Admin {
     /// Writes the archived messages of a period that the topics lack, and waits for that. Only the owner can do it.

@@ -4,21 +4,21 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::{StreamExt as _, stream};
 use tokio::time::{Instant, timeout_at};
-
-use super::{Admin, Caller, Error, Subject, audit::AuditedChange, backup_file::Backup, offsets::ConnectorOffset};
-use crate::{
-    clock::wall_ms,
+use twinfeed_cluster::{
     control::{CONFIG_BYTES_MAX, State, config_bytes},
     health::ClusterSnapshot,
-    kafka::task::blocking,
-    model::{
-        command::Command,
-        ids::Epoch,
-        restore::{RestoreBatch, RunsOn, SavedConnector},
-        version::RESTORE_VERSION,
-    },
     raft,
 };
+use twinfeed_kafka::kafka::task::blocking;
+use twinfeed_model::{
+    command::Command,
+    ids::Epoch,
+    restore::{RestoreBatch, RunsOn, SavedConnector},
+    version::RESTORE_VERSION,
+};
+use twinfeed_runtime::clock::wall_ms;
+
+use super::{Admin, Caller, Error, Subject, audit::AuditedChange, backup_file::Backup, offsets::ConnectorOffset};
 
 /// A backup is most needed when something is wrong, so it goes on without the offsets that Kafka has not returned by then.
 const OFFSETS_WITHIN: Duration = Duration::from_secs(30);

@@ -7,16 +7,14 @@ use std::collections::BTreeMap;
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use serde::{Deserialize, Serialize};
+use twinfeed_cluster::raft::{Seal, UnsealError};
+use twinfeed_model::{
+    access::Token,
+    ids::{ClusterId, Epoch},
+    restore::SavedConnector,
+};
 
 use super::offsets::ConnectorOffset;
-use crate::{
-    model::{
-        access::Token,
-        ids::{ClusterId, Epoch},
-        restore::SavedConnector,
-    },
-    raft::{Seal, UnsealError},
-};
 
 const MAGIC: &[u8] = b"twinfeed-backup ";
 /// Raise the number with any content that an earlier release would misread or drop.

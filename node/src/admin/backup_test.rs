@@ -1,12 +1,13 @@
 //! A backup's way through the state machine, without Raft or Kafka.
 
-use super::*;
-use crate::model::{
+use twinfeed_model::{
     command::{Outcome, Proposal},
     connector::{Config, TargetState},
     ids::{ClusterId, WriterId},
     task::TaskLayout,
 };
+
+use super::*;
 
 /// A state and the index of its last entry.
 struct Log(State, u64);

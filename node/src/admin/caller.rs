@@ -5,8 +5,9 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
+use twinfeed_cluster::access::Principal;
+
 use super::{Error, Subject, audit::AuditedChange};
-use crate::access::Principal;
 
 /// A caller whose role permits the call. Cheap to clone.
 #[derive(Debug, Clone)]

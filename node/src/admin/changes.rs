@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use twinfeed_model::{config_update::unresolved_markers, connector::Config, redaction::redacted_config};
+
 use super::Error;
-use crate::model::{config_update::unresolved_markers, connector::Config, redaction::redacted_config};
 
 /// The old and new value of a key, with secrets redacted; `None` if it is not set.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,11 +56,12 @@ pub(super) fn check_request_id(request_id: &str) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::model::{
+    use twinfeed_model::{
         config_update::{MergedConfig, merge},
         secret::HIDDEN,
     };
+
+    use super::*;
 
     fn config(pairs: &[(&str, &str)]) -> Config {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()

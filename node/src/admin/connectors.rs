@@ -1,6 +1,18 @@
 //! Creating, changing and deleting connectors. Every request is validated here before anything is proposed.
 
 use tokio::time::Instant;
+use twinfeed_cluster::health::{
+    ClusterSnapshot, Condition, ConnectorState,
+    restart::{self, Restart},
+};
+use twinfeed_model::{
+    command::{Command, request_digest},
+    config_update,
+    connector::{Config, Connector, TargetState},
+    defaults::with_defaults,
+    spec::Warning,
+    version::{SCHEMAS_VERSION, TASKS_VERSION},
+};
 
 use super::{
     Admin, Caller, Error, RequestKey, Subject,
@@ -9,18 +21,6 @@ use super::{
     error::CONFIG_FIELD,
     tasks,
     validation::{Validated, check_size},
-};
-use crate::{
-    health::restart::{self, Restart},
-    health::{ClusterSnapshot, Condition, ConnectorState},
-    model::{
-        command::{Command, request_digest},
-        config_update,
-        connector::{Config, Connector, TargetState},
-        defaults::with_defaults,
-        spec::Warning,
-        version::{SCHEMAS_VERSION, TASKS_VERSION},
-    },
 };
 
 /// The options of every request that may be a dry run.

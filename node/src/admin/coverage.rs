@@ -3,17 +3,17 @@
 use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
-
-use super::{Admin, Caller, Error, KAFKA_UNAVAILABLE, find_connector};
-use crate::{
-    clock::wall_ms,
+use twinfeed_kafka::{
     coverage::{Period, timeline},
     kafka::{self, StreamLocation, record::stream_id},
-    model::{
-        classes::task_class,
-        spec::{ConnectorSpec, RecordPolicy},
-    },
 };
+use twinfeed_model::{
+    classes::task_class,
+    spec::{ConnectorSpec, RecordPolicy},
+};
+use twinfeed_runtime::clock::wall_ms;
+
+use super::{Admin, Caller, Error, KAFKA_UNAVAILABLE, find_connector};
 
 /// Maximum number of searches that a node runs at once. Each has a thread and a Kafka consumer.
 pub(super) const SEARCHES_MAX: usize = 4;

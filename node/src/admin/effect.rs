@@ -3,14 +3,12 @@
 
 use std::time::Duration;
 
-use crate::{
-    health::{ClusterSnapshot, Condition},
-    model::{
-        connector::{Config, Connector, Redundancy},
-        ids::NodeId,
-        report::WriterReport,
-        spec::{ConnectorSpec, FeedOptions},
-    },
+use twinfeed_cluster::health::{ClusterSnapshot, Condition};
+use twinfeed_model::{
+    connector::{Config, Connector, Redundancy},
+    ids::NodeId,
+    report::WriterReport,
+    spec::{ConnectorSpec, FeedOptions},
 };
 
 /// How long an update waits for [`are_reported`]: nodes report to a new leader within a fraction of this.

@@ -1,10 +1,7 @@
 //! Why a use case failed. Each adapter maps this to its own protocol.
 
-use crate::{
-    access::Denial,
-    model::{command::Outcome, spec::FieldError},
-    raft,
-};
+use twinfeed_cluster::{access::Denial, raft};
+use twinfeed_model::{command::Outcome, spec::FieldError};
 
 /// The prefix of a configuration key among the fields of a request.
 pub(crate) const CONFIG_FIELD: &str = "config.";

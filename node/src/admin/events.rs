@@ -2,9 +2,11 @@
 
 use futures_util::{Stream, StreamExt as _};
 use tokio::sync::broadcast::error::RecvError;
+use twinfeed_cluster::{access::Principal, events::EvictedEvents};
+use twinfeed_model::event::Event;
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{Admin, Caller, Error};
-use crate::{access::Principal, clock::wall_ms, events::EvictedEvents, model::event::Event};
 
 /// Prefix of the kinds of all audit events.
 const AUDIT: &str = "audit.";

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use super::{Admin, Caller, Error, find_connector};
-use crate::{
+use twinfeed_cluster::{
     control::State,
     health::{ClusterSnapshot, Condition, ConnectorState},
-    model::{
-        connector::{Connector, Redundancy, TargetState},
-        ids::NodeId,
-    },
-    taps::Tap,
 };
+use twinfeed_model::{
+    connector::{Connector, Redundancy, TargetState},
+    ids::NodeId,
+};
+
+use super::{Admin, Caller, Error, find_connector};
+use crate::taps::Tap;
 
 impl Admin {
     /// Opens a tap on the messages that this node reads. The future completes when the tap must be closed.

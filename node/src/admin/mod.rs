@@ -27,6 +27,27 @@ mod tasks;
 mod tokens;
 mod validation;
 
+use std::{sync::Arc, time::Duration};
+
+use tokio::sync::{Semaphore, watch};
+use tokio_util::sync::CancellationToken;
+use twinfeed_cluster::{
+    access::{AuthMethod, Authenticator},
+    control::{NAME_BYTES_MAX, State},
+    events::EventLog,
+    raft::{RaftHandle, Seal},
+};
+use twinfeed_kafka::kafka;
+use twinfeed_model::{
+    command::{Command, Proposal, request_digest},
+    connector::Config,
+    report::{ClusterView, StreamReports},
+    task::TaskReports,
+};
+use twinfeed_net::DialOptions;
+use twinfeed_runtime::clock::wall_ms;
+use twinfeed_telemetry::levels::Levels;
+
 pub(crate) use self::{
     audit::{AuditedChange, truncate},
     caller::Caller,
@@ -42,29 +63,7 @@ pub(crate) use self::{
     tokens::NewToken,
     validation::{check_size, validate},
 };
-
-use std::{sync::Arc, time::Duration};
-
-use tokio::sync::{Semaphore, watch};
-use tokio_util::sync::CancellationToken;
-
-use crate::{
-    access::{AuthMethod, Authenticator},
-    clock::wall_ms,
-    control::{NAME_BYTES_MAX, State},
-    events::EventLog,
-    kafka,
-    model::{
-        command::{Command, Proposal, request_digest},
-        connector::Config,
-        report::{ClusterView, StreamReports},
-        task::TaskReports,
-    },
-    net::DialOptions,
-    raft::{RaftHandle, Seal},
-    taps::Taps,
-    telemetry::levels::Levels,
-};
+use crate::taps::Taps;
 
 /// The identity of a request, by which the state machine recognises a retry.
 #[derive(Debug, Clone, Copy)]

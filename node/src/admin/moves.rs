@@ -4,16 +4,14 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use twinfeed_cluster::health::{ClusterSnapshot, Condition};
+use twinfeed_model::{
+    command::{Command, request_digest},
+    connector::{Assignment, Redundancy, TargetState},
+    ids::{NodeId, WriterId},
+};
 
 use super::{Admin, Caller, Error, RequestKey, Subject, find_connector, nodes::find_node};
-use crate::{
-    health::{ClusterSnapshot, Condition},
-    model::{
-        command::{Command, request_digest},
-        connector::{Assignment, Redundancy, TargetState},
-        ids::{NodeId, WriterId},
-    },
-};
 
 /// How long a move is awaited for a caller that sets no deadline.
 pub(crate) const MOVE_WAIT: Duration = Duration::from_secs(60);

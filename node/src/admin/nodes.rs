@@ -2,17 +2,17 @@
 
 use tokio::time::Instant;
 use tracing::level_filters::LevelFilter;
+use twinfeed_cluster::{
+    control::{Upgrade, upgrade},
+    health::{ClusterSnapshot, NodeState, has_quorum_without},
+};
+use twinfeed_model::{command::Command, ids::NodeId};
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{
     Admin, Caller, Error, Subject,
     audit::{self, AuditedChange},
     changes::check_request_id,
-};
-use crate::{
-    clock::wall_ms,
-    control::{Upgrade, upgrade},
-    health::{ClusterSnapshot, NodeState, has_quorum_without},
-    model::{command::Command, ids::NodeId},
 };
 
 impl Admin {

@@ -8,23 +8,21 @@ use std::{collections::BTreeMap, time::Duration};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
+use twinfeed_cluster::health::ClusterSnapshot;
 use twinfeed_connectors::{Connector, JsonObject, Source, TaskError, TopicPartition};
+use twinfeed_kafka::kafka::{
+    self, TopicCreation,
+    task::{GroupOffset, SinkGroup, SourceOffsets, TaskProducer, blocking, consumer_settings, fence},
+};
+use twinfeed_model::{
+    classes::task_class,
+    connector::{Config, TargetState},
+    ids::ClusterId,
+    restore::SavedConnector,
+    spec::TaskSpec,
+};
 
 use super::{Admin, Caller, Error, Subject, audit::AuditedChange, find_connector, tasks};
-use crate::{
-    health::ClusterSnapshot,
-    kafka::{
-        self, TopicCreation,
-        task::{GroupOffset, SinkGroup, SourceOffsets, TaskProducer, blocking, consumer_settings, fence},
-    },
-    model::{
-        classes::task_class,
-        connector::{Config, TargetState},
-        ids::ClusterId,
-        restore::SavedConnector,
-        spec::TaskSpec,
-    },
-};
 
 /// How long a change waits for the tasks of a connector that has just been stopped.
 const STOPPED_WITHIN: Duration = Duration::from_secs(5);

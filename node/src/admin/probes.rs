@@ -2,11 +2,10 @@
 
 use std::{ops::RangeInclusive, time::Duration};
 
+use twinfeed_model::{connector::Config, defaults::with_defaults};
+
 use super::{Admin, AuditedChange, Caller, Error, Subject, validation::Validated};
-use crate::{
-    model::{connector::Config, defaults::with_defaults},
-    probe::{Report, probe},
-};
+use crate::probe::{Report, probe};
 
 /// Maximum number of probes that a node runs at once. Each keeps up to 16 MiB of messages, and parses them.
 pub(super) const PROBES_MAX: usize = 4;

@@ -3,14 +3,14 @@
 use std::{sync::Arc, time::Duration};
 
 use tokio::{sync::watch, time::Instant};
-
-use super::{Admin, Caller, Error};
-use crate::{
+use twinfeed_cluster::{
     control::State,
     health::{ClusterSnapshot, RaftPosition},
-    model::report::{ClusterView, NodeReport},
     raft::{RaftHandle, RaftStatus},
 };
+use twinfeed_model::report::{ClusterView, NodeReport};
+
+use super::{Admin, Caller, Error};
 
 /// How long a read waits for the reports of a new leader, which usually follow within milliseconds of its election.
 const VIEW_WITHIN: Duration = Duration::from_secs(1);

@@ -5,17 +5,15 @@ use std::{
     time::{Duration, Instant},
 };
 
+use twinfeed_cluster::health::Condition;
 use twinfeed_connectors::TaskError;
+use twinfeed_kafka::kafka::{
+    self,
+    task::{Consumed, Fetcher, SinkGroup, blocking, consumer_settings},
+};
+use twinfeed_model::{connector::Config, spec::TopicSelection, spec_keys::DEAD_LETTER_TOPIC};
 
 use super::{Admin, Caller, Error, find_connector, offsets::KAFKA_UNAVAILABLE};
-use crate::{
-    health::Condition,
-    kafka::{
-        self,
-        task::{Consumed, Fetcher, SinkGroup, blocking, consumer_settings},
-    },
-    model::{connector::Config, spec::TopicSelection, spec_keys::DEAD_LETTER_TOPIC},
-};
 
 const RECORDS_MAX: usize = 20;
 /// Transaction markers and aborted records also have offsets, so more are read than are returned.

@@ -1,22 +1,22 @@
 //! What differs for connectors that run as tasks: their validation, their layout, and moving or restarting a task.
 
 use tokio::time::Instant;
-use twinfeed_connectors::ConnectorClass;
-
-use super::{Admin, Caller, Error, RequestKey, Subject, find_connector, moves::Failover, nodes::find_node};
-use crate::{
+use twinfeed_cluster::{
     control::{State, Task},
     health::{ClusterSnapshot, ConnectorState, TaskCondition},
-    kafka,
-    model::{
-        command::{Command, request_digest},
-        connector::{Config, TargetState},
-        framework_keys::NODE,
-        ids::NodeId,
-        spec::{FieldError, TaskSpec, Warning},
-        task::TaskLayout,
-    },
 };
+use twinfeed_connectors::ConnectorClass;
+use twinfeed_kafka::kafka;
+use twinfeed_model::{
+    command::{Command, request_digest},
+    connector::{Config, TargetState},
+    framework_keys::NODE,
+    ids::NodeId,
+    spec::{FieldError, TaskSpec, Warning},
+    task::TaskLayout,
+};
+
+use super::{Admin, Caller, Error, RequestKey, Subject, find_connector, moves::Failover, nodes::find_node};
 
 /// Parses and checks the configuration of a class that runs as tasks.
 pub(super) fn validate(

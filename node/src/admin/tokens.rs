@@ -1,15 +1,13 @@
 //! Creating and revoking tokens, without locking the administrators out.
 
-use super::{Admin, Caller, Error, RequestKey, Subject};
-use crate::{
-    clock::wall_ms,
-    control::NAME_BYTES_MAX,
-    health::ClusterSnapshot,
-    model::{
-        access::{AccessRole, Pattern, SecretHash, Token},
-        command::{Command, request_digest},
-    },
+use twinfeed_cluster::{control::NAME_BYTES_MAX, health::ClusterSnapshot};
+use twinfeed_model::{
+    access::{AccessRole, Pattern, SecretHash, Token},
+    command::{Command, request_digest},
 };
+use twinfeed_runtime::clock::wall_ms;
+
+use super::{Admin, Caller, Error, RequestKey, Subject};
 
 const NAME_LETTERS_MAX: usize = 63;
 

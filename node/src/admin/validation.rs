@@ -3,20 +3,18 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
+use twinfeed_cluster::control::{CONFIG_BYTES_MAX, NAME_BYTES_MAX, config_bytes};
+use twinfeed_kafka::kafka;
+use twinfeed_model::{
+    classes::task_class,
+    connector::{Config, Redundancy},
+    defaults::with_defaults,
+    secret::Secret,
+    spec::{ConnectorSpec, FieldError, TaskSpec, Warning},
+    spec_keys::{MESSAGE_BYTES_MAX, TOPIC_GROUPS, TRANSFORMS},
+};
 
 use super::{Admin, Error, Limits, tasks};
-use crate::{
-    control::{CONFIG_BYTES_MAX, NAME_BYTES_MAX, config_bytes},
-    kafka,
-    model::{
-        classes::task_class,
-        connector::{Config, Redundancy},
-        defaults::with_defaults,
-        secret::Secret,
-        spec::{ConnectorSpec, FieldError, TaskSpec, Warning},
-        spec_keys::{MESSAGE_BYTES_MAX, TOPIC_GROUPS, TRANSFORMS},
-    },
-};
 
 /// Maximum number of keys. Each costs time in every validation; a configuration with many transforms has a hundred.
 const KEYS_MAX: usize = 10_000;

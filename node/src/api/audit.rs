@@ -6,14 +6,15 @@ use std::{
     time::Instant,
 };
 
-use super::guard::CallOrigin;
-use crate::{
+use twinfeed_cluster::{
     access::{AuthMethod, Principal, RateLimiter},
-    admin::{AuditedChange, Caller, Subject, truncate},
-    clock::wall_ms,
     events::EventLog,
-    model::event::Event,
 };
+use twinfeed_model::event::Event;
+use twinfeed_runtime::clock::wall_ms;
+
+use super::guard::CallOrigin;
+use crate::admin::{AuditedChange, Caller, Subject, truncate};
 
 /// Burst of denied calls per address that are logged individually. Further ones are counted and reported with the next entry.
 const DENIED_BURST: u32 = 5;

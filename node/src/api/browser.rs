@@ -4,10 +4,10 @@
 use std::net::{IpAddr, SocketAddr};
 
 use axum::http::{HeaderMap, StatusCode, header};
+use twinfeed_cluster::access::{AuthMethod, Denial};
 use twinfeed_wire::ConnectionPeer;
 
 use super::guard::{AdmittedCall, CallOutcome, Guard};
-use crate::access::{AuthMethod, Denial};
 
 const SITE: &str = "sec-fetch-site";
 

@@ -10,23 +10,23 @@ use std::{
 
 use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
 use tokio::sync::watch;
+use twinfeed_cluster::{
+    access::{
+        AdminMethod, AuthMethod, Authenticator, Denial, PresentedCredentials, Principal, RateLimiter,
+        RequiredPermission, method,
+    },
+    control::State,
+    raft::RaftHandle,
+};
+use twinfeed_runtime::clock::wall_ms;
+use twinfeed_telemetry::traces::Span;
 use twinfeed_wire::ConnectionPeer;
 
 use super::{
     audit::{Audit, AuditedCall},
     http::METRICS,
 };
-use crate::{
-    access::{
-        AdminMethod, AuthMethod, Authenticator, Denial, PresentedCredentials, Principal, RateLimiter,
-        RequiredPermission, method,
-    },
-    admin::{Admin, Caller},
-    clock::wall_ms,
-    control::State,
-    raft::RaftHandle,
-    telemetry::traces::Span,
-};
+use crate::admin::{Admin, Caller};
 
 /// With the value `true`: in a request, asks for a read from this node's own state; in a response, marks such a read.
 const STALE: &str = "twinfeed-stale";

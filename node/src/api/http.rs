@@ -17,15 +17,13 @@ use axum::{
 };
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
+use twinfeed_cluster::access::Denial;
+use twinfeed_telemetry::{Exposition, Metrics};
 use twinfeed_wire::Listener;
 
 use super::{
     axum_listener::{AxumListener, RequestPeer},
     guard::Guard,
-};
-use crate::{
-    access::Denial,
-    telemetry::{Exposition, Metrics},
 };
 
 pub(super) const METRICS: &str = "/metrics";

@@ -6,13 +6,15 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tonic::{Request, Response, Status};
 use tracing::level_filters::LevelFilter;
+use twinfeed_cluster::{control::State, raft::RaftHandle};
+use twinfeed_model::ids::NodeId;
 use twinfeed_proto::internal::{
     SetLogLevelRequest, SetLogLevelResponse,
     log_level_service_client::LogLevelServiceClient,
     log_level_service_server::{LogLevelService, LogLevelServiceServer},
 };
-
-use crate::{clock::wall_ms, control::State, model::ids::NodeId, raft::RaftHandle, telemetry::levels::Levels};
+use twinfeed_runtime::clock::wall_ms;
+use twinfeed_telemetry::levels::Levels;
 
 /// Timeout per node. A node that does not respond keeps its level.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);

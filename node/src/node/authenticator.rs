@@ -1,9 +1,7 @@
 //! Builds the authentication settings for the listeners' guard from `[access]`.
 
-use crate::{
-    access::{Authenticator, Issuer, IssuerKeys, hash_of},
-    config::NodeConfig,
-};
+use twinfeed_cluster::access::{Authenticator, Issuer, IssuerKeys, hash_of};
+use twinfeed_settings::NodeConfig;
 
 /// Builds this node's authentication settings. The issuer's keys are loaded by a separate job.
 pub(super) fn authenticator(config: &NodeConfig, keys: &IssuerKeys) -> Authenticator {
@@ -25,8 +23,9 @@ pub(super) fn authenticator(config: &NodeConfig, keys: &IssuerKeys) -> Authentic
 mod tests {
     use std::collections::BTreeMap;
 
+    use twinfeed_cluster::access::PresentedCredentials;
+
     use super::*;
-    use crate::{access::PresentedCredentials, config};
 
     #[test]
     fn the_configured_credentials_authenticate() {
@@ -35,7 +34,8 @@ mod tests {
                     access.issuer = \"https://login.example\"\naccess.issuer_keys = \"keys.json\"\naccess.audience = \"ops\"\n\
                     access.claims = [\"groups:ops=admin\"]\n";
         std::fs::write(file.path(), text).expect("written");
-        let configured = authenticator(&config::load(Some(file.path())).expect("valid").config, &IssuerKeys::default());
+        let configured =
+            authenticator(&twinfeed_settings::load(Some(file.path())).expect("valid").config, &IssuerKeys::default());
         let authenticate_as = |credentials| {
             let known = configured.authenticate(&BTreeMap::new(), credentials, 1).map_err(|denial| denial.reason())?;
             Ok(format!("{} {} {}", known.name, known.role, known.connectors.as_str()))

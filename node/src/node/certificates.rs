@@ -6,9 +6,10 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use twinfeed_cluster::coordinator::Emit;
+use twinfeed_model::event::Event;
+use twinfeed_runtime::clock::wall_ms;
 use twinfeed_wire::Credentials;
-
-use crate::{clock::wall_ms, coordinator::Emit, model::event::Event};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);

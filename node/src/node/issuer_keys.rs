@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::Instant;
-
-use crate::{access::IssuerKeys, config::IssuerConfig, feed};
+use twinfeed_cluster::access::IssuerKeys;
+use twinfeed_settings::IssuerConfig;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Refresh interval for a URL: providers publish new keys before they sign with them. A token with an unknown key
@@ -14,7 +14,7 @@ const FETCH_EVERY: Duration = Duration::from_secs(10 * 60);
 const FETCH_SOONEST: Duration = Duration::from_secs(30);
 
 /// Runs until it is dropped. The keys are in a file or at an `https` URL.
-pub(super) async fn refresh(keys: IssuerKeys, issuer: IssuerConfig, options: feed::DialOptions) {
+pub(super) async fn refresh(keys: IssuerKeys, issuer: IssuerConfig, options: twinfeed_websocket::DialOptions) {
     let IssuerConfig { keys: source, authority, .. } = issuer;
     let is_url = source.starts_with("https://");
     let mut tick = tokio::time::interval(POLL_INTERVAL);
@@ -32,7 +32,7 @@ pub(super) async fn refresh(keys: IssuerKeys, issuer: IssuerConfig, options: fee
         read_at = Some(Instant::now());
         is_one_missing = false;
         let read = match is_url {
-            true => feed::fetch(&source, authority.as_deref(), &options).await,
+            true => twinfeed_websocket::fetch(&source, authority.as_deref(), &options).await,
             false => {
                 tokio::fs::read(&source).await.map(Bytes::from).map_err(|error| format!("cannot be read: {error}"))
             }

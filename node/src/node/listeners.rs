@@ -5,13 +5,10 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use twinfeed_cluster::relay::{LINK_WINDOW_BYTES, SESSION_WINDOW_BYTES};
+use twinfeed_runtime::supervise::JobError;
+use twinfeed_settings::{Listen, NodeConfig, TlsMode};
 use twinfeed_wire::{ClientAuth, Credentials, Listener, ListenerConfig, Protection};
-
-use crate::{
-    config::{Listen, NodeConfig, TlsMode},
-    relay::{LINK_WINDOW_BYTES, SESSION_WINDOW_BYTES},
-    supervise::JobError,
-};
 
 /// Calls that peers cancelled while this node was frozen are still in its sockets when it resumes. More than this many
 /// close the connection, and with it the later calls that would update its log. A silent connection is closed after 8 s.
@@ -131,14 +128,13 @@ mod tests {
     use twinfeed_wire::ca::ClusterCa;
 
     use super::*;
-    use crate::config;
 
     #[tokio::test]
     async fn a_listener_that_cannot_be_bound_names_its_key() {
         let file = tempfile::NamedTempFile::new().expect("a file");
         let text = "listen = { internal = \"127.0.0.1:0\", admin = \"127.0.0.1:0\", http = \"127.0.0.1:0\", connect = \"127.0.0.1:0\" }";
         std::fs::write(file.path(), text).expect("written");
-        let mut config = config::load(Some(file.path())).expect("valid").config;
+        let mut config = twinfeed_settings::load(Some(file.path())).expect("valid").config;
         let taken = Listeners::bind(&config, None).await.expect("four free ports");
         let connect = taken.connect.as_ref().expect("it is configured");
         assert_eq!(taken.page, format!("http://{}/ui/", connect.local_addr().expect("bound")));
@@ -189,7 +185,7 @@ mod tests {
                 let text =
                     format!("tls.directory = \"{}\"\n{key} = \"{mode}\"\n{listen}\n", directory.path().display());
                 std::fs::write(path("node.toml"), text).expect("written");
-                let config = config::load(Some(&path("node.toml"))).expect("valid").config;
+                let config = twinfeed_settings::load(Some(&path("node.toml"))).expect("valid").config;
                 let credentials = Credentials::load(config.tls.files.clone()).expect("usable");
                 let mut bound = Listeners::bind(&config, Some(&credentials)).await.expect("three free ports");
                 for (name, listener) in [

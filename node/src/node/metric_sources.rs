@@ -2,17 +2,13 @@
 
 use std::time::SystemTime;
 
+use twinfeed_cluster::{health::Condition, raft::RaftHandle};
+use twinfeed_model::task::{TaskId, TaskPhase, TaskReport};
+use twinfeed_runtime::supervise::JobError;
+use twinfeed_telemetry::{Facts, Metrics, RaftFacts, RelayFacts, Risk, TaskFacts};
 use twinfeed_wire::Credentials;
 
-use crate::{
-    admin::Admin,
-    health::Condition,
-    model::task::{TaskId, TaskPhase, TaskReport},
-    raft::RaftHandle,
-    supervise::JobError,
-    telemetry::{Facts, Metrics, RaftFacts, RelayFacts, Risk, TaskFacts},
-    worker::Worker,
-};
+use crate::{admin::Admin, worker::Worker};
 
 /// Makes every scrape read the same snapshots as status does.
 pub(super) fn connect(metrics: &Metrics, admin: &Admin, worker: &Worker, credentials: Option<Credentials>) {

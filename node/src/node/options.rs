@@ -2,21 +2,19 @@
 
 use std::time::Duration;
 
+use twinfeed_cluster::{
+    coordinator,
+    raft::{self, Seal},
+    relay,
+};
+use twinfeed_kafka::kafka;
+use twinfeed_model::ids::{ClusterId, Epoch};
+use twinfeed_settings::{NodeConfig, PreparedConfig};
+use twinfeed_tasks::task::TaskSettings;
 use twinfeed_wire::Credentials;
 
 use super::listeners::protection;
-use crate::{
-    api,
-    config::{NodeConfig, PreparedConfig},
-    coordinator, feed, kafka,
-    model::ids::{ClusterId, Epoch},
-    raft::{self, Seal},
-    relay,
-    spill::SpillStore,
-    taps::Taps,
-    task::TaskSettings,
-    worker::Settings,
-};
+use crate::{api, spill::SpillStore, taps::Taps, worker::Settings};
 
 /// Returns the node's Kafka options without a cluster id, which is not known before the first log entry.
 pub(super) fn kafka_options(settings: &Settings) -> kafka::Options {
@@ -38,10 +36,10 @@ pub(super) fn admin_limits(config: &NodeConfig) -> api::Limits {
 }
 
 /// Builds the node's policy for feed connections and secret references.
-pub(super) fn dial_options(prepared: &PreparedConfig) -> feed::DialOptions {
+pub(super) fn dial_options(prepared: &PreparedConfig) -> twinfeed_websocket::DialOptions {
     let config = &prepared.config;
-    let options = feed::DialOptions {
-        policy: feed::Policy {
+    let options = twinfeed_websocket::DialOptions {
+        policy: twinfeed_websocket::Policy {
             allow: config.feeds.allow.clone(),
             deny: config.feeds.deny.clone(),
             ports: config.feeds.ports.clone(),
@@ -95,7 +93,7 @@ pub(super) fn raft_options(config: &NodeConfig, credentials: Option<&Credentials
 }
 
 /// Returns the keys in a secret, which has one on each line.
-pub(super) fn seal(keys: &crate::model::secret::Secret) -> Seal {
+pub(super) fn seal(keys: &twinfeed_model::secret::Secret) -> Seal {
     Seal::new(keys.expose().lines().filter(|key| !key.is_empty()))
 }
 
@@ -104,7 +102,6 @@ mod tests {
     use std::{path::PathBuf, sync::Arc};
 
     use super::*;
-    use crate::config;
 
     const FILE: &str = r#"
         name = "n1"
@@ -141,10 +138,10 @@ mod tests {
         admin_message_bytes_max = "2MiB"
     "#;
 
-    fn loaded(text: &str) -> config::LoadedConfig {
+    fn loaded(text: &str) -> twinfeed_settings::LoadedConfig {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), text).expect("written");
-        config::load(Some(file.path())).expect("valid")
+        twinfeed_settings::load(Some(file.path())).expect("valid")
     }
 
     #[test]
@@ -173,7 +170,7 @@ mod tests {
         assert_eq!(settings.kafka_properties["client.id"], "a-twinfeed-node");
         assert_eq!(settings.kafka_properties["security.protocol"], "ssl");
         assert_eq!(settings.message_bytes_max, 32 << 20);
-        let feed::Policy { allow, deny, ports, plain } = &settings.dial.policy;
+        let twinfeed_websocket::Policy { allow, deny, ports, plain } = &settings.dial.policy;
         assert_eq!((allow.as_slice(), deny[0].to_string().as_str()), (&[][..], "10.1.0.0/16"));
         assert_eq!((ports.as_slice(), *plain), (&[443..=443][..], false));
         assert_eq!(settings.dial.secrets.env_prefix, "CARGO_PKG_N");

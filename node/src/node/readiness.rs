@@ -3,11 +3,10 @@
 
 use std::time::Duration;
 
-use crate::{
-    api::http::Checks,
-    raft::{REMOVED, RaftHandle},
-    supervise::JobError,
-};
+use twinfeed_cluster::raft::{REMOVED, RaftHandle};
+use twinfeed_runtime::supervise::JobError;
+
+use crate::api::http::Checks;
 
 /// Interval between two proofs that the log is applied. Each costs the leader one round of heartbeats, so this many in a
 /// row are left out while the Raft status is unchanged and the leader is in contact.

@@ -7,11 +7,9 @@ use std::{
     process::ExitCode,
 };
 
+use twinfeed_cluster::raft::{self, Recovery};
+
 use super::{print_error, raft_options};
-use crate::{
-    config,
-    raft::{self, Recovery},
-};
 
 /// The exit code of a usage error, as clap's.
 const USAGE_EXIT_CODE: u8 = 2;
@@ -44,13 +42,13 @@ pub fn run(args: &Args) -> ExitCode {
     };
     match runtime.block_on(options(args)) {
         Ok(options) => runtime.block_on(recover(args, &options)).unwrap_or_else(|error| failed(&*error, 1)),
-        Err(error) => failed(&*error, config::EXIT_CODE),
+        Err(error) => failed(&*error, twinfeed_settings::EXIT_CODE),
     }
 }
 
 /// Reads the configuration as the node does: the store may be sealed, and the other nodes may require TLS.
 async fn options(args: &Args) -> Result<raft::Options, Box<dyn Error>> {
-    let prepared = config::load(args.config.as_deref())?.prepare().await?;
+    let prepared = twinfeed_settings::load(args.config.as_deref())?.prepare().await?;
     Ok(raft_options(&prepared.config, prepared.credentials.as_ref()))
 }
 

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use twinfeed_cluster::health::{is_full_member, unsettled_connectors};
 
 use crate::{
     admin::Admin,
     api::http::{Checks, ROLLOUT_CHECK},
-    health::{is_full_member, unsettled_connectors},
 };
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);

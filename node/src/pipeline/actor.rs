@@ -30,6 +30,14 @@ use tokio::{
 };
 use tokio_stream::StreamMap;
 use tokio_util::sync::CancellationToken;
+use twinfeed_cluster::relay_session::SessionOffer;
+use twinfeed_kafka::kafka::{self, FencedProducer};
+use twinfeed_model::{event::Event, frame::Frame, ids::StreamId};
+use twinfeed_runtime::{
+    clock::{next_multiple, wall_ms, wall_ns},
+    faults::{self, Point},
+};
+use twinfeed_telemetry::traces::Span;
 use twinfeed_writer::{
     AssignedRole, BackfillRange, CommittedBatch, Fact, InitPlan, Input, KafkaNotice, LookupPlan, Now, Output,
     TickSnapshot, TopicLookups, Writer,
@@ -49,15 +57,6 @@ use super::{
     spills::WriterSpills,
     tails::{self, LookupResult, SharedTailReader},
     warm_up::WarmUp,
-};
-use crate::{
-    clock::{next_multiple, wall_ms, wall_ns},
-    faults::{self, Point},
-    feed,
-    kafka::{self, FencedProducer},
-    model::{event::Event, frame::Frame, ids::StreamId},
-    relay_session::SessionOffer,
-    telemetry::traces::Span,
 };
 
 /// Interval of the tick that updates reports, flushes quiet streams and checks limits.
@@ -362,10 +361,10 @@ impl WriterActor {
         let request = async move {
             match (archive, feed) {
                 (Some(archive), _) => {
-                    let query = feed::ArchiveQuery::numbers(&numbers);
+                    let query = twinfeed_websocket::ArchiveQuery::numbers(&numbers);
                     archive.fetch(&query, 1, archive.spec().bytes_max).await.map_err(|error| error.reason)
                 }
-                (None, Some(feed)) => feed::backfill(&feed, &numbers).await,
+                (None, Some(feed)) => twinfeed_websocket::backfill(&feed, &numbers).await,
                 (None, None) => Ok(Vec::new()),
             }
         };

@@ -11,9 +11,8 @@ use std::{
     time::Duration,
 };
 
+use twinfeed_model::{frame::Frame, spec::BookSpec};
 use twinfeed_writer::{Backoff, marks::Mark};
-
-use crate::model::{frame::Frame, spec::BookSpec};
 
 /// The longest time for which a symbol is held.
 const HOLD_MS_MAX: u64 = 5_000;

@@ -1,9 +1,9 @@
 //! Tests of `books`, with a list of labels in place of the topic.
 
 use twinfeed_dedup::Confirmation;
+use twinfeed_model::{connector::Config, frame::FrameKind, spec::FeedOptions};
 
 use super::*;
-use crate::model::{connector::Config, frame::FrameKind, spec::FeedOptions};
 
 /// The topic so far. An update is written as `a2-3`: its symbol, and its first and last number.
 #[derive(Default)]

@@ -14,14 +14,13 @@ use futures_util::{
     stream::{self, BoxStream, SelectAll},
 };
 use tokio::sync::watch;
-use twinfeed_writer::ConnectionSnapshot;
-
-use crate::{
-    feed::{self, SessionEvent},
-    model::{frame::FeedEvent, ids::StreamId, report::SubscriptionReport},
+use twinfeed_model::{frame::FeedEvent, ids::StreamId, report::SubscriptionReport};
+use twinfeed_runtime::{
     queue,
     supervise::{JobHandle, JobKind, Spawner},
 };
+use twinfeed_websocket::SessionEvent;
+use twinfeed_writer::ConnectionSnapshot;
 
 /// Identifies one of a stream's two connections on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,12 +66,12 @@ struct FeedConnection {
     number: u64,
     /// The id in the last `Opened` event that has left the inbox.
     subscription: Option<u64>,
-    handle: feed::SessionHandle,
+    handle: twinfeed_websocket::SessionHandle,
     session: JobHandle,
     status: watch::Receiver<SubscriptionReport>,
     inbox: queue::Gauge,
     is_blocked: watch::Sender<bool>,
-    read_period: feed::ReadPeriod,
+    read_period: twinfeed_websocket::ReadPeriod,
 }
 
 impl FeedConnection {
@@ -92,7 +91,7 @@ impl FeedConnections {
             events: SelectAll::new(),
             opened: 0,
             blocked: BTreeSet::new(),
-            read_period: feed::READ_PERIOD,
+            read_period: twinfeed_websocket::READ_PERIOD,
             spawner,
         }
     }
@@ -102,15 +101,15 @@ impl FeedConnections {
         &mut self,
         id: (StreamId, ConnectionSlot),
         connector: &str,
-        subscription: feed::Subscription,
-        context: feed::StreamContext,
+        subscription: twinfeed_websocket::Subscription,
+        context: twinfeed_websocket::StreamContext,
         origin: Instant,
     ) {
         self.opened += 1;
         let number = self.opened;
         let read_period = context.read_period.clone();
         read_period.set(self.read_period);
-        let (session, handle, inbox) = feed::Session::with_marks(subscription, origin.into());
+        let (session, handle, inbox) = twinfeed_websocket::Session::with_marks(subscription, origin.into());
         let gauge = inbox.gauge();
         let session = self.spawner.spawn(JobKind::FeedSession, format!("feed of {connector}"), |_| async move {
             session.with_context(context).run().await;

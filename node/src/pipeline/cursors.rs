@@ -4,10 +4,13 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use tokio::sync::watch;
+use twinfeed_kafka::kafka;
+use twinfeed_model::calendar::TopicCalendar;
+use twinfeed_runtime::clock::wall_ms;
+use twinfeed_websocket::CursorReader;
 use twinfeed_writer::{Epoch, LookupPlan, StreamId, TailFrom};
 
 use super::dated_topics::DatedTopics;
-use crate::{clock::wall_ms, feed::CursorReader, kafka, model::calendar::TopicCalendar};
 
 /// The numbers of records that are read: few, or many if those have no cursor or the replay is to begin far back. The merge
 /// knows at least these, so a replay may begin at any of them.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use twinfeed_kafka::kafka;
+use twinfeed_model::calendar::TopicCalendar;
 use twinfeed_writer::LookupPlan;
-
-use crate::{kafka, model::calendar::TopicCalendar};
 
 /// Maximum difference between two nodes' receive times for one message: subscription skew plus clock skew.
 const RECEIVE_SKEW_MS_MAX: u64 = 600_000;

@@ -1,8 +1,7 @@
 //! The one mapping from Kafka errors to the writer's remedies.
 
+use twinfeed_kafka::kafka::{Error, Retry, WriteError};
 use twinfeed_writer::{Remedy, StreamId, WriterFailure};
-
-use crate::kafka::{Error, Retry, WriteError};
 
 /// Converts the error of a producer initialisation or a topic lookup into a writer [`WriterFailure`].
 pub(super) fn of(error: &Error) -> WriterFailure {

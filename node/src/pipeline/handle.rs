@@ -10,16 +10,14 @@ use std::{
 
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
+use twinfeed_cluster::relay_session::SessionOffer;
+use twinfeed_kafka::kafka;
+use twinfeed_model::{ids::StreamId, subscription_names::SubscriptionNames, version::LEDGER_VERSION};
 
 use super::{
     Role,
     actor::WriterActor,
     options::{StreamOptions, StreamSetup, WriterOptions},
-};
-use crate::{
-    kafka,
-    model::{ids::StreamId, subscription_names::SubscriptionNames, version::LEDGER_VERSION},
-    relay_session::SessionOffer,
 };
 
 /// Commands and relay sessions waiting for the actor.

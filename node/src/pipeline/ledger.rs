@@ -6,9 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use twinfeed_kafka::{coverage::GapLog, kafka::StreamLedger};
 use twinfeed_writer::completeness::BatchCompleteness;
-
-use crate::{coverage::GapLog, kafka::StreamLedger};
 
 pub(super) struct TopicLedger {
     /// Shared with the write in flight, and changed only between writes.

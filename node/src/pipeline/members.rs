@@ -8,6 +8,12 @@ use std::{
 };
 
 use tokio::sync::{broadcast, watch};
+use twinfeed_cluster::health::differ_in_state;
+use twinfeed_kafka::{
+    kafka::{self, Batch, Conversion, SequenceCoverage, Target},
+    records::marks::RecordMarks,
+};
+use twinfeed_model::{ids::StreamId, report::WriterReport};
 use twinfeed_writer::{AssignedRole, LookupPlan, Remedy, TopicLookups, Writer, record::OutRecord};
 
 use super::{
@@ -18,13 +24,6 @@ use super::{
     pace::Pace,
     tails::LookupRequest,
     topic_change,
-};
-use crate::{
-    feed,
-    health::differ_in_state,
-    kafka::{self, Batch, Conversion, SequenceCoverage, Target},
-    model::{ids::StreamId, report::WriterReport},
-    records::marks::RecordMarks,
 };
 
 /// An idle stream is checked only once in this many ticks, as its report changes slowly. The same applies to every
@@ -191,7 +190,7 @@ impl StreamTable {
     }
 
     /// Returns the connector's name and its subscription.
-    pub(super) fn feed(&self, id: StreamId) -> Option<(&str, &feed::Subscription)> {
+    pub(super) fn feed(&self, id: StreamId) -> Option<(&str, &twinfeed_websocket::Subscription)> {
         let options = &self.streams.get(&id)?.options;
         Some((&options.settings.connector, &options.feed))
     }
@@ -210,18 +209,18 @@ impl StreamTable {
         id: StreamId,
         slot: ConnectionSlot,
         kafka: &kafka::Options,
-    ) -> Option<(&str, feed::Subscription, feed::StreamContext)> {
+    ) -> Option<(&str, twinfeed_websocket::Subscription, twinfeed_websocket::StreamContext)> {
         let StreamEntry { options, shared, .. } = self.streams.get(&id)?.as_ref();
         let is_primary = slot == ConnectionSlot::Primary;
         let cursors = options.feed.spec.rules.cursor.as_ref().map(|cursor| {
             let kafka = shared.kafka.get_or_init(|| watch::Sender::new(kafka.clone()));
             cursors::reader(kafka.subscribe(), shared.topics.subscribe(), cursor.rewind > 1)
         });
-        let context = feed::StreamContext {
+        let context = twinfeed_websocket::StreamContext {
             report: shared.report.as_ref().filter(|_| is_primary).map(watch::Sender::subscribe),
             cursors,
             commits: shared.commits.clone(),
-            read_period: feed::ReadPeriod::default(),
+            read_period: twinfeed_websocket::ReadPeriod::default(),
             options: Arc::clone(&options.feed_options),
         };
         let subscription = if is_primary { options.feed.clone() } else { options.feed.other_subscription() };
@@ -247,7 +246,9 @@ impl StreamTable {
     }
 
     /// Returns the streams that fetch fresh snapshots, with their intervals.
-    pub(super) fn with_fresh_snapshots(&self) -> impl Iterator<Item = (StreamId, Duration, &feed::Subscription)> {
+    pub(super) fn with_fresh_snapshots(
+        &self,
+    ) -> impl Iterator<Item = (StreamId, Duration, &twinfeed_websocket::Subscription)> {
         self.streams.iter().filter(|(_, member)| member.leaves_by.is_none()).filter_map(|(id, member)| {
             let interval_ms = member.options.feed.spec.rules.snapshot.as_ref()?.interval_ms;
             (interval_ms > 0).then(|| (*id, Duration::from_millis(interval_ms), &member.options.feed))

@@ -3,22 +3,19 @@
 use std::{ops::Deref, sync::Arc};
 
 use tokio::sync::watch;
+use twinfeed_kafka::kafka;
+use twinfeed_model::{
+    calendar::TopicCalendar,
+    event::Event,
+    ids::{Epoch, WriterId},
+    report::WriterReport,
+    spec::{FeedOptions, RecordPolicy},
+};
+use twinfeed_runtime::supervise::Spawner;
 use twinfeed_writer::StreamSettings;
 
 use super::producer_init::Confirm;
-use crate::{
-    feed, kafka,
-    model::{
-        calendar::TopicCalendar,
-        event::Event,
-        ids::{Epoch, WriterId},
-        report::WriterReport,
-        spec::{FeedOptions, RecordPolicy},
-    },
-    spill::SpillStore,
-    supervise::Spawner,
-    taps::Taps,
-};
+use crate::{spill::SpillStore, taps::Taps};
 
 /// Sink for the cluster's event log.
 pub type EventSink = Arc<dyn Fn(Event) + Send + Sync>;
@@ -42,7 +39,7 @@ pub struct WriterOptions {
 pub struct StreamOptions {
     /// Settings for the pure writer.
     pub settings: StreamSettings,
-    pub feed: feed::Subscription,
+    pub feed: twinfeed_websocket::Subscription,
     pub target: kafka::Target,
     /// Set if the stream's topic names are time-based.
     pub calendar: Option<Arc<TopicCalendar>>,

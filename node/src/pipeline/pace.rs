@@ -5,9 +5,9 @@
 
 use std::time::{Duration, Instant};
 
+use twinfeed_runtime::clock::next_multiple;
+use twinfeed_websocket::READ_PERIOD;
 use twinfeed_writer::AssignedRole;
-
-use crate::{clock::next_multiple, feed::READ_PERIOD};
 
 /// Each relay send costs one message per stream, so its period grows with the number of streams. All periods divide each
 /// other and share their phase, so that the writers of a node wake up together.
@@ -51,8 +51,9 @@ impl Pace {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::ids::Epoch;
+
     use super::*;
-    use crate::model::ids::Epoch;
 
     const STANDBY: AssignedRole = AssignedRole::Standby { epoch: Epoch(1) };
 

@@ -5,9 +5,9 @@ use std::{
     pin::Pin,
     time::{Duration, Instant},
 };
-use tokio_stream::StreamMap;
 
-use crate::model::ids::StreamId;
+use tokio_stream::StreamMap;
+use twinfeed_model::ids::StreamId;
 
 /// Work in the background, at most one of its kind.
 pub(super) type Pending<T> = Option<Pin<Box<dyn Future<Output = T> + Send>>>;

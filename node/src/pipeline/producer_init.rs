@@ -23,19 +23,19 @@ use std::{
 };
 
 use tokio::sync::oneshot;
+use twinfeed_kafka::kafka;
+use twinfeed_model::ids::{Epoch, WriterId};
+use twinfeed_runtime::{
+    faults::{self, Bug, Point},
+    supervise::JobKind,
+};
+use twinfeed_telemetry::traces::Span;
 use twinfeed_writer::{InitPlan, KafkaNotice, ProducerInitError, TopicLookups};
 
 use super::{
     failure,
     options::WriterOptions,
     tails::{self, CompleteThrough, LookupRequest, LookupResult, SharedTailReader},
-};
-use crate::{
-    faults::{self, Bug, Point},
-    kafka,
-    model::ids::{Epoch, WriterId},
-    supervise::JobKind,
-    telemetry::traces::Span,
 };
 
 /// The assignment could not be confirmed. The text includes the cause and the remedy.

@@ -1,16 +1,13 @@
 //! A writer's relay session, at either end: receives messages, and sends them while the session has capacity.
 
 use bytes::Bytes;
-use twinfeed_writer::{Now, RelayMessage, Relayed, Writer};
-
-use crate::{
-    model::{
-        ids::StreamId,
-        relay::{OwnerMessage, StandbyMessage},
-    },
-    queue::{Note, Queued, TrySendError},
-    relay_session::{OwnerSession, RelaySession, StandbySession, StreamMessage, Weigh},
+use twinfeed_cluster::relay_session::{OwnerSession, RelaySession, StandbySession, StreamMessage, Weigh};
+use twinfeed_model::{
+    ids::StreamId,
+    relay::{OwnerMessage, StandbyMessage},
 };
+use twinfeed_runtime::queue::{Note, Queued, TrySendError};
+use twinfeed_writer::{Now, RelayMessage, Relayed, Writer};
 
 /// An open session, named after the peer's role.
 pub(super) enum RelayEnd {
@@ -186,9 +183,10 @@ impl<In, Out: Weigh> SessionEnd<In, Out> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::relay_session::{WAITING_BYTES_MAX, direction};
     use futures_util::FutureExt;
+    use twinfeed_cluster::relay_session::{WAITING_BYTES_MAX, direction};
+
+    use super::*;
 
     /// A numbered message that weighs a quarter of the limit.
     #[derive(Debug, PartialEq)]

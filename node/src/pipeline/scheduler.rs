@@ -5,16 +5,14 @@
 //! would be written again once the standby's buffer is full. With many slow streams it is the reverse: a backlog makes a
 //! connection's events larger but not the standby's messages, so the relay would fall behind and never align.
 
+use twinfeed_cluster::relay_session::StreamMessage;
+use twinfeed_model::{frame::FeedEvent, ids::StreamId, relay::StandbyMessage};
+use twinfeed_websocket::SessionEvent;
 use twinfeed_writer::marks::Mark;
 
 use super::{
     connections::{ConnectionSlot, FeedConnections},
     relay_end::{RelayEnd, RelayEvent, receive},
-};
-use crate::{
-    feed::SessionEvent,
-    model::{frame::FeedEvent, ids::StreamId, relay::StandbyMessage},
-    relay_session::StreamMessage,
 };
 
 /// Maximum number of feed frames (about 0.2 s of work) that the relay yields to. It only yields to frames that are ready.
@@ -93,8 +91,9 @@ impl TrafficScheduler {
 mod tests {
     use std::future::{pending, ready};
 
+    use twinfeed_model::frame::{Frame, FrameKind};
+
     use super::*;
-    use crate::model::frame::{Frame, FrameKind};
 
     fn frames(many: usize) -> Vec<Frame> {
         vec![Frame { kind: FrameKind::Text, payload: "x".into(), received_at_ns: 1 }; many]

@@ -6,8 +6,7 @@
 use std::collections::HashMap;
 
 use twinfeed_dedup::{Fingerprint, FrameKind as Kind, MessageIdentity, Shape};
-
-use crate::model::{
+use twinfeed_model::{
     frame::{Frame, FrameKind},
     message_match::MessageMatch,
 };

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use futures_util::StreamExt as _;
 use tokio::sync::mpsc;
 use tokio_stream::{StreamMap, wrappers::UnboundedReceiverStream};
+use twinfeed_model::ids::StreamId;
 use twinfeed_writer::{Input, SpillRequest, SpillResult};
 
 use super::pending::take_all;
-use crate::{
-    model::ids::StreamId,
-    spill::{SpillHandle, SpillStore},
-};
+use crate::spill::{SpillHandle, SpillStore};
 
 pub(super) struct WriterSpills {
     spills: SpillStore,

@@ -4,17 +4,17 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
+use twinfeed_kafka::kafka;
+use twinfeed_model::{calendar::TopicCalendar, ids::Epoch};
+use twinfeed_runtime::{
+    clock::wall_ms,
+    faults::{self, Bug},
+};
 use twinfeed_writer::{
     KafkaNotice, LookupPlan, Offsets, Remedy, StreamId, StreamTopicState, TailFrom, TopicLookups, WriterFailure,
 };
 
 use super::{dated_topics::DatedTopics, failure, topic_change};
-use crate::{
-    clock::wall_ms,
-    faults::{self, Bug},
-    kafka,
-    model::{calendar::TopicCalendar, ids::Epoch},
-};
 
 /// Number of records read back when a takeover holds frames that the acked offsets do not cover. This is best effort,
 /// as such a standby was not redundant, but it keeps the overlap from being written twice.

@@ -2,10 +2,9 @@
 //! has changed (docs/adr/0014). `tails` labels the offsets that it finds; they travel to the standby with every ack;
 //! `members` translates them before they are used. Pure.
 
+use twinfeed_kafka::kafka::Target;
 use twinfeed_writer::{Offsets, TailFrom};
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::kafka::Target;
 
 /// The entry of [`Offsets`] that holds a hash of the stream's own topic. No partition has this number, so a node that
 /// does not know the label never reads from it. Sent between nodes: never change the number or the hash.

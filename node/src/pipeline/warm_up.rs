@@ -3,12 +3,13 @@
 
 use std::time::{Duration, Instant};
 
+use twinfeed_kafka::kafka::{InitCause, InitPermit, Target};
+
 use super::{
     options::WriterOptions,
     pending::{Pending, poll},
     producer_init::TakeoverClients,
 };
-use crate::kafka::{InitCause, InitPermit, Target};
 
 /// Clients that have not connected after this time keep trying, but let the next standby begin.
 const TURN_MAX: Duration = Duration::from_secs(10);

@@ -1,5 +1,17 @@
 //! Turns what two connections delivered into findings and keys. Pure.
 
+use twinfeed_model::{
+    connection_keys::SPLIT_DELIMITER,
+    connector::Config,
+    feed_keys::{IGNORE_MATCH, PAYLOAD_COMPRESSION, REPLY_MATCH},
+    frame::FrameKind,
+    rule_keys::{DEDUP_FIELDS_PATTERN, PERMESSAGE_DEFLATE, SPLIT, SPLIT_FIELD},
+    spec::ConnectorSpec,
+    spec_keys::{DEDUP_FIELDS_EXCLUDE, DEDUP_FIELDS_INCLUDE, DEDUP_MODE, DEDUP_SEQUENCE_FIELD},
+};
+use twinfeed_net::Redactor;
+use twinfeed_websocket::FailureCause;
+
 use super::{
     Report, Verdict,
     copies::{self, Agreement, Lists},
@@ -8,19 +20,6 @@ use super::{
     observation::Observation,
     refusals,
     shares::{self, Relation},
-};
-use crate::{
-    feed::FailureCause,
-    model::{
-        connection_keys::SPLIT_DELIMITER,
-        connector::Config,
-        feed_keys::{IGNORE_MATCH, PAYLOAD_COMPRESSION, REPLY_MATCH},
-        frame::FrameKind,
-        rule_keys::{DEDUP_FIELDS_PATTERN, PERMESSAGE_DEFLATE, SPLIT, SPLIT_FIELD},
-        spec::ConnectorSpec,
-        spec_keys::{DEDUP_FIELDS_EXCLUDE, DEDUP_FIELDS_INCLUDE, DEDUP_MODE, DEDUP_SEQUENCE_FIELD},
-    },
-    net::Redactor,
 };
 
 /// The first bytes of each compression format.

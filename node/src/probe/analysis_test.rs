@@ -1,7 +1,8 @@
 //! The advice for feeds with known traits.
 
+use twinfeed_model::frame::Frame;
+
 use super::*;
-use crate::model::frame::Frame;
 
 /// Returns two connections, of which the second starts at event 20. `messages` gets the connection and the event.
 fn observed(messages: impl Fn(u64, u64) -> Vec<String>) -> [Observation; 2] {

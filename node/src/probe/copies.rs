@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use serde_json::{Value, value::RawValue};
 use twinfeed_dedup::{Fields, Fingerprint, FrameKind, MessageIdentity};
+use twinfeed_model::message_match::Pointer;
 
 use super::kinds::Message;
-use crate::model::message_match::Pointer;
 
 /// The share of the messages that must have a copy.
 const AGREEING_MIN: f64 = 0.98;

@@ -4,9 +4,9 @@
 //! delimiter is therefore recognised by the form of the frames, and not by a difference between the connections.
 
 use serde::de::IgnoredAny;
+use twinfeed_model::frame::Frame;
 
 use super::observation::Observation;
-use crate::model::frame::Frame;
 
 /// A server that cuts its stream into frames does so when a buffer is full, so a smaller frame is a whole message.
 const CUT_FRAME_BYTES_MIN: usize = 1_024;

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use serde_json::Value;
-
-use crate::model::{frame::Frame, message_match::MessageMatch, sensitive::looks_like_token};
+use twinfeed_model::{frame::Frame, message_match::MessageMatch, sensitive::looks_like_token};
 
 /// The places at which feeds name the kind of a message.
 const NAMING_POINTERS: [&str; 17] = [

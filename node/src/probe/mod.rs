@@ -13,13 +13,11 @@ mod shares;
 
 use std::{sync::Arc, time::Duration};
 
-use crate::{
-    feed::DialOptions,
-    model::{
-        connector::Config,
-        spec::{ConnectorSpec, FeedOptions},
-    },
+use twinfeed_model::{
+    connector::Config,
+    spec::{ConnectorSpec, FeedOptions},
 };
+use twinfeed_websocket::DialOptions;
 
 /// The overall result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

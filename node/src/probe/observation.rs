@@ -3,16 +3,14 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep, timeout_at};
+use twinfeed_model::{
+    frame::{FeedEvent, Frame},
+    spec::{FeedOptions, FeedSpec},
+};
+use twinfeed_net::Redactor;
+use twinfeed_websocket::{DialOptions, FailureCause, Session, StreamContext, Subscription};
 
 use super::delimiters::Delimiter;
-use crate::{
-    feed::{self, DialOptions, FailureCause, Session, StreamContext, Subscription},
-    model::{
-        frame::{FeedEvent, Frame},
-        spec::{FeedOptions, FeedSpec},
-    },
-    net::Redactor,
-};
 
 /// The second connection starts this much later, so that what belongs to a connection's start or counts from it differs.
 const STAGGER: Duration = Duration::from_millis(1_100);
@@ -85,7 +83,7 @@ pub(super) async fn observe(
 }
 
 async fn read(subscription: Subscription, options: &Arc<FeedOptions>, until: Instant) -> Observation {
-    let (out, mut events) = feed::inbox(&subscription.spec);
+    let (out, mut events) = twinfeed_websocket::inbox(&subscription.spec);
     let (session, handle) = Session::new(subscription, out);
     let session = session.with_context(StreamContext { options: Arc::clone(options), ..StreamContext::default() });
     let sent = session.sent();

@@ -1,7 +1,9 @@
 //! Explains a feed that delivered no data, and names the login that it asks for. Pure.
 
+use twinfeed_net::Redactor;
+use twinfeed_websocket::FailureCause;
+
 use super::{Verdict, observation::Observation};
-use crate::{feed::FailureCause, net::Redactor};
 
 /// Words with which servers ask for a login or refuse one, in lower case and without separators.
 const LOGIN_WORDS: [&str; 10] =

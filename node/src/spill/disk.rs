@@ -16,9 +16,8 @@ use std::{
 
 use bytes::Bytes;
 use tokio::sync::{mpsc::UnboundedSender, oneshot};
+use twinfeed_model::ids::StreamId;
 use twinfeed_writer::SpillResult;
-
-use crate::model::ids::StreamId;
 
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -6,7 +6,6 @@
 
 mod disk;
 
-pub use crate::deprecated::spill::*;
 use std::{
     collections::BTreeMap,
     io,
@@ -17,10 +16,11 @@ use std::{
 };
 
 use tokio::sync::{mpsc::UnboundedSender, oneshot};
+use twinfeed_model::ids::StreamId;
 use twinfeed_writer::{SpillRequest, SpillResult};
 
 use self::disk::{DiskJob, SegmentId, SpillDisk};
-use crate::model::ids::StreamId;
+pub use crate::deprecated::spill::*;
 
 /// Disk space that spills leave free: the Raft log is on the same disk, and a node exits if it cannot write that.
 const FREE_BYTES_MIN: u64 = 256 * 1024 * 1024;

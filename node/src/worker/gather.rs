@@ -7,8 +7,7 @@ use tokio::{
     sync::watch,
     time::{Instant, timeout_at},
 };
-
-use crate::control::State;
+use twinfeed_cluster::control::State;
 
 /// Maximum wait for the next connector: short after a single one, and longer within a deployment.
 const NEXT_WITHIN: Duration = Duration::from_millis(50);
@@ -47,11 +46,12 @@ fn wait_for_next(before: &State, current: &State) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::model::{
+    use twinfeed_model::{
         command::{Command, Proposal},
         connector::{Config, TargetState},
     };
+
+    use super::*;
 
     fn after(before: &State, at_ms: u64, command: Command) -> State {
         let mut state = before.clone();

@@ -4,14 +4,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use crate::{
-    control::State,
-    model::{
-        connector::{Connector, TargetState},
-        ids::Epoch,
-        spec::ConnectorSpec,
-        subscription_names::SubscriptionNames,
-    },
+use twinfeed_cluster::control::State;
+use twinfeed_model::{
+    connector::{Connector, TargetState},
+    ids::Epoch,
+    spec::ConnectorSpec,
+    subscription_names::SubscriptionNames,
 };
 
 /// The first start of a stream, as far as this process has observed it.
@@ -118,12 +116,13 @@ impl ConnectorHistory {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::model::{
+    use twinfeed_model::{
         command::{Command, Proposal},
         connector::{Config, NodeRecord},
         ids::WriterId,
     };
+
+    use super::*;
 
     /// Returns, after each command, whether the stream has run before. The process sees the states from `started_at`
     /// on.

@@ -21,6 +21,18 @@ use std::{
 
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
+use twinfeed_cluster::{
+    control::{self, RoleChange, RoleSpec, State},
+    raft::RaftHandle,
+    relay,
+};
+use twinfeed_model::{
+    connector::Connector,
+    ids::{Epoch, NodeId, WriterId},
+    report::{Role, StreamReports},
+};
+use twinfeed_runtime::supervise::{JobError, JobHandle, Spawner};
+use twinfeed_tasks::registry::Registries;
 use twinfeed_wire::TrafficCounters;
 
 pub use self::start::Settings;
@@ -30,18 +42,6 @@ use self::{
     regrouping::{OwnedWriter, Regrouping},
     restart_backoff::RestartSchedule,
     running::RunningWriter,
-};
-use crate::{
-    control::{self, RoleChange, RoleSpec, State},
-    model::{
-        connector::Connector,
-        ids::{Epoch, NodeId, WriterId},
-        report::{Role, StreamReports},
-    },
-    raft::RaftHandle,
-    registry::Registries,
-    relay,
-    supervise::{JobError, JobHandle, Spawner},
 };
 
 /// Interval for measuring the load, and for checking for writers whose job ended unexpectedly or whose restart delay is over.

@@ -8,25 +8,25 @@ use futures_util::{
     future::{BoxFuture, select_all, try_join_all},
 };
 use tokio::sync::oneshot;
+use twinfeed_cluster::{
+    control::{State, WriterMerge},
+    raft::RaftHandle,
+};
+use twinfeed_model::{
+    command::{Command, Proposal},
+    connector::Connector,
+    event::Event,
+    ids::{Epoch, StreamId, WriterId},
+    report::Role,
+};
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{
     regrouping::Step,
     running::RunningWriter,
     start::{self, Settings},
 };
-use crate::{
-    clock::wall_ms,
-    control::{State, WriterMerge},
-    model::{
-        command::{Command, Proposal},
-        connector::Connector,
-        event::Event,
-        ids::{Epoch, StreamId, WriterId},
-        report::Role,
-    },
-    pipeline::WriterHandle,
-    raft::RaftHandle,
-};
+use crate::pipeline::WriterHandle;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 

@@ -3,10 +3,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use crate::{
-    control::{RoleSpec, State, WriterMerge},
-    model::{ids::WriterId, report::WriterReport},
-};
+use twinfeed_cluster::control::{RoleSpec, State, WriterMerge};
+use twinfeed_model::{ids::WriterId, report::WriterReport};
 
 /// Load is measured in messages a second. This many bytes count as one more message.
 const BYTES_PER_MESSAGE: u64 = 1_000;

@@ -2,15 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-use super::*;
-use crate::{
-    control,
-    model::{
-        command::{Command, Proposal},
-        connector::{Config, NodeRecord, TargetState},
-        ids::{ClusterId, Epoch},
-    },
+use twinfeed_cluster::control;
+use twinfeed_model::{
+    command::{Command, Proposal},
+    connector::{Config, NodeRecord, TargetState},
+    ids::{ClusterId, Epoch},
 };
+
+use super::*;
 
 /// Returns a cluster of one node, which owns the eight writers of these connectors. Each connector has its own topic.
 fn cluster(connectors: usize) -> State {

@@ -3,9 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use twinfeed_model::ids::WriterId;
 use twinfeed_writer::Backoff;
-
-use crate::model::ids::WriterId;
 
 /// The delays from the second failure on.
 const BACKOFF: Backoff = Backoff::from_millis(1_000, PAUSE_MS_MAX);

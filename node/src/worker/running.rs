@@ -3,21 +3,21 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use tokio::sync::{mpsc, watch};
-
-use super::{history::History, start::StartError};
-use crate::{
+use twinfeed_cluster::{
     control::{RoleSpec, StreamSpec},
-    kafka,
-    model::{
-        connector::Connector,
-        ids::{Epoch, NodeId, StreamId, WriterId},
-        report::{Role, WriterReport},
-    },
-    pipeline::{self, SplitStream, StreamSetup, WriterHandle},
     relay,
     relay_session::SessionOffer,
-    supervise::{JobHandle, JobKind, Spawner},
 };
+use twinfeed_kafka::kafka;
+use twinfeed_model::{
+    connector::Connector,
+    ids::{Epoch, NodeId, StreamId, WriterId},
+    report::{Role, WriterReport},
+};
+use twinfeed_runtime::supervise::{JobHandle, JobKind, Spawner};
+
+use super::{history::History, start::StartError};
+use crate::pipeline::{self, SplitStream, StreamSetup, WriterHandle};
 
 /// A role of this node, and the jobs that carry it out.
 pub(super) struct RunningWriter {

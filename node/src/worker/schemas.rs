@@ -2,11 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
+use twinfeed_cluster::control::{State, StreamSpec};
+use twinfeed_tasks::registry::Registries;
+
 use super::running::StreamOptionsResult;
-use crate::{
-    control::{State, StreamSpec},
-    registry::Registries,
-};
 
 /// How long a writer waits for a new schema. Its other streams wait too; after that, the stream is retried by itself.
 pub(super) const PATIENCE: Duration = Duration::from_millis(200);

@@ -2,8 +2,11 @@
 
 use std::{cell::LazyCell, collections::BTreeMap, time::Duration};
 
+use twinfeed_cluster::control::State;
+use twinfeed_model::connector::TargetState;
+
 use super::start::stream_id;
-use crate::{control::State, model::connector::TargetState, spill::SpillStore};
+use crate::spill::SpillStore;
 
 /// A spill is abandoned once its connector has run for this long without this node.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3_600);

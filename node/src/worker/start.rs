@@ -3,6 +3,22 @@
 use std::{sync::Arc, time::Duration};
 
 use tokio::sync::watch;
+use twinfeed_cluster::{
+    control::{RoleSpec, State, StreamSpec},
+    raft::RaftHandle,
+    relay,
+};
+use twinfeed_kafka::{kafka, records::marks::RecordMarks};
+use twinfeed_model::{
+    connector::{Config, Connector, Redundancy, UrlSide},
+    ids::{StreamId, WriterId},
+    spec::{ConnectorSpec, FeedOptions, FieldError, RecordPolicy},
+    spec_keys::MESSAGE_BYTES_LARGEST,
+};
+use twinfeed_runtime::{
+    faults::{self, Bug},
+    supervise::Spawner,
+};
 use twinfeed_transform::Chain;
 
 use super::{
@@ -10,21 +26,8 @@ use super::{
     running::{StreamOptionsResult, blank},
 };
 use crate::{
-    control::{RoleSpec, State, StreamSpec},
-    faults::{self, Bug},
-    feed, kafka,
-    model::{
-        connector::{Config, Connector, Redundancy, UrlSide},
-        ids::{StreamId, WriterId},
-        spec::{ConnectorSpec, FeedOptions, FieldError, RecordPolicy},
-        spec_keys::MESSAGE_BYTES_LARGEST,
-    },
     pipeline::{self, Confirm, ConfirmError, EventSink, StreamOptions, StreamSetup},
-    raft::RaftHandle,
-    records::marks::RecordMarks,
-    relay,
     spill::SpillStore,
-    supervise::Spawner,
     taps::Taps,
 };
 
@@ -41,7 +44,7 @@ pub struct Settings {
     pub topics: kafka::SharedTopicClients,
     /// This node's permits for producer initialisation.
     pub openings: kafka::InitPermits,
-    pub dial: feed::DialOptions,
+    pub dial: twinfeed_websocket::DialOptions,
     pub emit: EventSink,
     pub taps: Taps,
     pub spills: SpillStore,
@@ -175,7 +178,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
             when_full: spec.when_full,
             tells_gaps: spec.records.gap_topic.is_some(),
         },
-        feed: feed::Subscription { url, spec: feed, dial: settings.dial.for_connector(name) },
+        feed: twinfeed_websocket::Subscription { url, spec: feed, dial: settings.dial.for_connector(name) },
         target,
         calendar,
         creation: kafka::TopicCreation::of(&spec.topic, &spec.topic.name, message_bytes_max),
@@ -281,13 +284,14 @@ fn confirm(raft: RaftHandle) -> Confirm {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::model::{
+    use twinfeed_model::{
         command::{Command, Proposal},
         connector::{NodeRecord, TargetState},
         ids::{ClusterId, Epoch, NodeId},
         report::Role,
     };
+
+    use super::*;
 
     fn spec(pairs: &[(&str, &str)]) -> ConnectorSpec {
         let least = [("websocket.url", "ws://h/x"), ("kafka.topic", "t")];
@@ -304,8 +308,11 @@ mod tests {
             topics: kafka::SharedTopicClients::default(),
             openings: kafka::InitPermits::default(),
             message_bytes_max: 16 << 20,
-            dial: feed::DialOptions {
-                secrets: feed::SecretSources { env_prefix: "CARGO_PKG_N".to_owned(), ..Default::default() },
+            dial: twinfeed_websocket::DialOptions {
+                secrets: twinfeed_websocket::SecretSources {
+                    env_prefix: "CARGO_PKG_N".to_owned(),
+                    ..Default::default()
+                },
                 ..Default::default()
             },
             emit: Arc::new(drop),

@@ -3,19 +3,16 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use tempfile::TempDir;
+use twinfeed_cluster::raft;
+use twinfeed_model::{
+    command::{Command, Outcome, Proposal},
+    connector::{Config, NodeRecord, TargetState},
+    ids::Epoch,
+    report::WriterReport,
+};
+use twinfeed_runtime::supervise::{JobKind, Supervisor};
 
 use super::*;
-use crate::{
-    feed,
-    model::{
-        command::{Command, Outcome, Proposal},
-        connector::{Config, NodeRecord, TargetState},
-        ids::Epoch,
-        report::WriterReport,
-    },
-    raft,
-    supervise::{JobKind, Supervisor},
-};
 
 struct WorkerFixture {
     worker: Worker,
@@ -72,10 +69,10 @@ async fn work(handle: RaftHandle, supervisor: &Supervisor) -> Worker {
         node: "n1".into(),
         bootstrap: "127.0.0.1:1".into(),
         kafka_properties: [].into_iter().collect(),
-        topics: crate::kafka::SharedTopicClients::default(),
-        openings: crate::kafka::InitPermits::default(),
+        topics: twinfeed_kafka::kafka::SharedTopicClients::default(),
+        openings: twinfeed_kafka::kafka::InitPermits::default(),
         message_bytes_max: 68 << 20,
-        dial: feed::DialOptions::default(),
+        dial: twinfeed_websocket::DialOptions::default(),
         emit: std::sync::Arc::new(|_| {}),
         taps: crate::taps::Taps::default(),
         spills: crate::spill::SpillStore::open(tempfile::tempdir().expect("a directory").path()).expect("empty"),

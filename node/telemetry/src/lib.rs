@@ -1,5 +1,11 @@
 //! Metrics, traces and logging. Counters are incremented through handles from this crate; everything else is derived at
 //! scrape time from the facts that the node supplies. No other crate names a metric or touches a subscriber.
+//!
+//! | subject | files |
+//! |---|---|
+//! | metrics | `derived.rs` (computed from the writers' reports, such as `twinfeed_feed_*`), `metrics.rs` (the others) |
+//! | traces | `traces.rs`, `otlp.rs` |
+//! | the log; its levels; the names in filters and lines | `logging.rs`; `levels.rs`; `targets.rs` |
 
 #[cfg(test)]
 mod captured;

@@ -11,8 +11,3 @@ pub mod pattern;
 pub mod shell;
 pub mod tls;
 pub mod verify;
-
-use twinfeed_kafka::kafka;
-use twinfeed_net as net;
-use twinfeed_runtime::{clock, supervise};
-use twinfeed_settings as config;

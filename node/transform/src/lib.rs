@@ -7,6 +7,11 @@
 //!
 //! Connector classes other than the WebSocket source use [`Chain::compile_for`], then [`Chain::encode`] in a source or
 //! [`Chain::decode`] in a sink. Their records hold the values and schemas of [`data`].
+//!
+//! | subject | files |
+//! |---|---|
+//! | the list of transforms | `transforms/classes.rs` |
+//! | converters | `converter/` |
 #![forbid(unsafe_code)]
 
 mod cache;

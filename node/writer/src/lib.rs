@@ -5,6 +5,18 @@
 //! [`Output`]s to execute; [`Writer::next_message`] returns relay messages when the session has capacity. It uses no
 //! socket, clock, runtime or Kafka client. The node's `pipeline` runs it against real ones, and
 //! `tests/fencing_simulation.rs` runs the same code against an adversarial model of them.
+//!
+//! | subject | files |
+//! |---|---|
+//! | the producer's state and the batches | `writer/writing.rs`, `writer/commit_interval.rs`, `writer/batch_limit.rs`, `writer/timestamps.rs` |
+//! | a stream that Kafka refuses | `writer/quarantine.rs` |
+//! | one stream; its full buffer and spill | `stream.rs`; `stream/limit.rs`, `stream/spilling.rs` |
+//! | distributed feeds; a local secondary | `stream/delivery.rs`; `stream/local_secondary.rs` |
+//! | the owner; its requests for content; its acks | `owner.rs`; `owner/holdback.rs`; `owner/outbox.rs` |
+//! | the standby | `standby.rs`, `standby/sending.rs`, `standby/second_standby.rs` |
+//! | planned reconnects; exclusive sessions | `subscription/reconnect.rs`; `subscription/exclusive_session.rs` |
+//! | marks; gaps and missing numbers | `marks.rs`; `gaps/` |
+//! | status and events, such as `gap` | `reporting.rs`, and by cause in `reporting/` |
 #![forbid(unsafe_code)]
 
 mod backoff;

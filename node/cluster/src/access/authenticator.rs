@@ -4,13 +4,13 @@ use std::{collections::BTreeMap, str::FromStr};
 
 use aws_lc_rs::{constant_time::verify_slices_are_equal, digest};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
+use twinfeed_model::access::{AccessRole, Pattern, SecretHash, Token};
 
 use super::{
     denial::{Denial, TOKEN_UNKNOWN},
     issuer::{Issuer, is_signed},
     principal::{AuthMethod, Principal},
 };
-use crate::model::access::{AccessRole, Pattern, SecretHash, Token};
 
 /// The principal name for the root token.
 const ROOT: &str = "root";

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::model::access::{AccessRole, Pattern};
+use twinfeed_model::access::{AccessRole, Pattern};
 
 /// Reason code for a secret that matches no token.
 pub(super) const TOKEN_UNKNOWN: &str = "TOKEN_UNKNOWN";

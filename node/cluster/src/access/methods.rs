@@ -1,7 +1,7 @@
 //! The permission that each method of the admin listener requires. Methods missing from the table are denied. A test
 //! checks the table against the descriptors of all served methods.
 
-use crate::model::access::AccessRole::{self, Admin, Operate, Read};
+use twinfeed_model::access::AccessRole::{self, Admin, Operate, Read};
 
 /// The permission that a caller needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,10 +1,11 @@
 //! An authenticated caller and its permissions.
 
+use twinfeed_model::access::{AccessRole, Pattern};
+
 use super::{
     denial::Denial,
     methods::{AdminMethod, RequiredPermission},
 };
-use crate::model::access::{AccessRole, Pattern};
 
 /// How a caller was authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

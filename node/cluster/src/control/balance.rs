@@ -2,12 +2,13 @@
 //! Pure and stateless: each step makes the cluster more even, so repeated calls terminate. The coordinator calls it
 //! when it has nothing else to do.
 
+use twinfeed_model::ids::NodeId;
+
 use super::{
     load::NodeLoads,
     placement::roles,
     placement_model::{NodeFacts, Placement, WriterFacts},
 };
-use crate::model::ids::NodeId;
 
 /// Returns the step that improves the balance most, if any. Standbys move first, to nodes with few roles: no stream
 /// notices that, and afterwards as few writers as possible have to swap owner and standby.

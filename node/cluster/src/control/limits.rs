@@ -1,8 +1,8 @@
 //! Limits of the cluster state. Every replica must refuse the same commands, so these are constants of the log format,
 //! not options: raising one needs a new cluster version, and lowering one must not affect what is already stored.
 
-use crate::model::ids::Epoch;
-pub(super) use crate::model::spec::TASKS_PER_CONNECTOR_MAX;
+use twinfeed_model::ids::Epoch;
+pub(super) use twinfeed_model::spec::TASKS_PER_CONNECTOR_MAX;
 
 /// Maximum epoch floor. The range above it outlasts any log.
 pub(super) const EPOCH_FLOOR_MAX: Epoch = Epoch(1 << 62);

@@ -6,8 +6,9 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use twinfeed_model::ids::NodeId;
+
 use super::placement_model::NodeFacts;
-use crate::model::ids::NodeId;
 
 /// Owner and standby of one writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

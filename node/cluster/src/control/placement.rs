@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use twinfeed_model::{
+    connector::{Assignment, Redundancy},
+    ids::NodeId,
+};
+
 use super::{
     load::{NodeLoads, Roles},
     placement_model::{Liveness, NodeFacts, Placement, WriterFacts},
-};
-use crate::model::{
-    connector::{Assignment, Redundancy},
-    ids::NodeId,
 };
 
 /// Places every writer, in the order given.

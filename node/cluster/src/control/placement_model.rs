@@ -1,7 +1,7 @@
 //! Input and output of `placement`. Plain values: the coordinator builds the facts from the cluster state and the
 //! nodes' reports, and proposes the result.
 
-use crate::model::{
+use twinfeed_model::{
     connector::{Assignment, Redundancy},
     ids::{NodeId, WriterId},
 };

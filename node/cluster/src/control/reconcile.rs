@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use super::state::State;
-use crate::model::{
+use twinfeed_model::{
     connector::{Redundancy, TargetState, UrlSide},
     ids::{Epoch, NodeId, WriterId},
     report::Role,
 };
+
+use super::state::State;
 
 /// A role, with every value whose change must be passed to the running writer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,8 +119,11 @@ pub fn role(state: &State, me: NodeId, id: &WriterId) -> Option<RoleSpec> {
         };
         connector.target == TargetState::Running && is_read
     });
-    let stream =
-        |c: &crate::model::connector::Connector| StreamSpec { since: c.reopened, revision: c.revision, lines: c.lines };
+    let stream = |c: &twinfeed_model::connector::Connector| StreamSpec {
+        since: c.reopened,
+        revision: c.revision,
+        lines: c.lines,
+    };
     let streams: BTreeMap<_, _> = running.map(|c| (c.name.clone(), stream(c))).collect();
     let reserve = assignment.reserve.filter(|_| role == Role::Owner || is_reserve);
     (!streams.is_empty()).then_some(RoleSpec { role, epoch: assignment.epoch, peer, reserve, line: url_side, streams })

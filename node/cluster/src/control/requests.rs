@@ -4,9 +4,9 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use serde::{Deserialize, Serialize};
+use twinfeed_model::command::{Outcome, Proposal};
 
 use super::limits::{REQUEST_AGE_MS_MAX, REQUESTS_KEPT_MIN, REQUESTS_MAX};
-use crate::model::command::{Outcome, Proposal};
 
 /// One remembered outcome. Persisted in snapshots: never rename a field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,8 +58,9 @@ impl Requests {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::command::Command;
+
     use super::*;
-    use crate::model::command::Command;
 
     fn outcome(revision: u64) -> Outcome {
         Outcome::Done { revision }

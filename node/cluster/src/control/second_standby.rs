@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use super::placement_model::{Liveness, NodeFacts, WriterFacts};
-use crate::model::{
+use twinfeed_model::{
     connector::Redundancy,
     ids::{Epoch, NodeId, WriterId},
 };
+
+use super::placement_model::{Liveness, NodeFacts, WriterFacts};
 
 /// A change of a writer's second standby to another node or to none, valid under this epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]

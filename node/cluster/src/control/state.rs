@@ -16,6 +16,14 @@ mod tasks;
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
+use twinfeed_model::{
+    access::Token,
+    command::{Command, Outcome, Proposal},
+    connector::{Config, Connector, NodeRecord, Writer},
+    ids::{ClusterId, Epoch, NodeId, WriterId},
+    task::TaskSet,
+    version::{SUPPORTED_VERSIONS, SupportedVersions, UnsupportedVersion},
+};
 
 use self::assignments::without_node;
 pub use self::{merging::WriterMerge, tasks::Task};
@@ -25,14 +33,6 @@ use super::{
     requests::Requests,
     tokens::Tokens,
     upgrade,
-};
-use crate::model::{
-    access::Token,
-    command::{Command, Outcome, Proposal},
-    connector::{Config, Connector, NodeRecord, Writer},
-    ids::{ClusterId, Epoch, NodeId, WriterId},
-    task::TaskSet,
-    version::{SUPPORTED_VERSIONS, SupportedVersions, UnsupportedVersion},
 };
 
 /// The replicated cluster state. Persisted in snapshots as JSON: never rename a field. A new field must either have a

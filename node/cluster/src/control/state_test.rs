@@ -2,11 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-use super::*;
-use crate::model::{
+use twinfeed_model::{
     connector::{Assignment, TargetState},
     version::SupportedVersions,
 };
+
+use super::*;
 
 fn apply(state: &mut State, log_index: u64, command: Command) -> Outcome {
     let proposal = Proposal { request_id: format!("r{log_index}"), asked: 5, proposed_at_ms: 9, command };

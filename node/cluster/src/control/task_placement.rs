@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use twinfeed_model::{command::Command, ids::NodeId};
+
 use super::{
     placement_model::{Liveness, NodeFacts},
     state::{State, Task},
 };
-use crate::model::{command::Command, ids::NodeId};
 
 /// Returns the assignments for tasks without a node, and for those whose node is dead or draining. If there are none and
 /// `may_balance` is set, returns at most one move from the busiest node to the least busy one.
@@ -57,13 +58,14 @@ fn assign(task: &Task<'_>, node: NodeId) -> Command {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::model::{
+    use twinfeed_model::{
         command::{Outcome, Proposal},
         connector::{Config, NodeRecord, TargetState},
         ids::{ClusterId, Epoch},
         task::TaskLayout,
     };
+
+    use super::*;
 
     struct Cluster {
         state: State,

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use twinfeed_model::{access::Token, command::Outcome};
 
 use super::limits::{NAME_BYTES_MAX, TOKENS_MAX};
-use crate::model::{access::Token, command::Outcome};
 
 /// Persisted as a map: see [`Token`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,8 +75,9 @@ impl Tokens {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::access::{AccessRole, Pattern, SecretHash};
+
     use super::*;
-    use crate::model::access::{AccessRole, Pattern, SecretHash};
 
     fn token(secret: u16, expires_at_ms: u64) -> Token {
         let mut hash = [0; 32];

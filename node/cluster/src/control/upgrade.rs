@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{connector::NodeRecord, ids::NodeId};
+use twinfeed_model::{connector::NodeRecord, ids::NodeId};
 
 /// The effect that `wsctl cluster upgrade` would have now.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,8 +64,9 @@ pub fn check_member(version: u32, node: &NodeRecord) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::version::SupportedVersions;
+
     use super::*;
-    use crate::model::version::SupportedVersions;
 
     fn nodes(ranges: [(u32, u32); 2]) -> BTreeMap<NodeId, NodeRecord> {
         let node = |(id, (min, max)): (NodeId, (u32, u32))| {

@@ -9,6 +9,17 @@ use std::{
 
 use futures_util::future::join_all;
 use tokio::sync::{mpsc, watch};
+use twinfeed_model::{
+    command::{Command, Outcome, Proposal},
+    connector::{Assignment, Writer},
+    event::Event,
+    ids::{Epoch, NodeId, WriterId},
+    report::{ClusterView, NodeReport},
+};
+use twinfeed_runtime::{
+    clock::wall_ms,
+    supervise::{JobKind, Spawner},
+};
 
 use super::{
     Emit,
@@ -27,17 +38,8 @@ use super::{
     stagger::Stagger,
 };
 use crate::{
-    clock::wall_ms,
     control::{self, Liveness, NodeFacts, Placement, SecondStandbyChange, State, WriterFacts},
-    model::{
-        command::{Command, Outcome, Proposal},
-        connector::{Assignment, Writer},
-        event::Event,
-        ids::{Epoch, NodeId, WriterId},
-        report::{ClusterView, NodeReport},
-    },
     raft::{ProbeResult, RaftHandle},
-    supervise::{JobKind, Spawner},
 };
 
 const LOG_TARGET: &str = "twinfeed_node::coordinator::actor";

@@ -3,15 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use twinfeed_model::{
+    ids::{NodeId, WriterId},
+    report::{ClusterView, Role, WriterReport},
+    spec,
+};
+
 use super::facts::{self, Reports};
 use crate::{
     control::{State, WriterFacts},
     health::StreamHealth,
-    model::{
-        ids::{NodeId, WriterId},
-        report::{ClusterView, Role, WriterReport},
-        spec,
-    },
 };
 
 /// Maximum wait. A process restarts within seconds, a pod or a small machine within this time. A feed with a single
@@ -93,8 +94,10 @@ impl Backlogs {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::report::NodeView;
+
     use super::*;
-    use crate::{coordinator::facts::tests::fixture, model::report::NodeView};
+    use crate::coordinator::facts::tests::fixture;
 
     fn waits(backlogs: &mut Backlogs, (state, reports): &(State, Reports), now_ms: u64) -> bool {
         let mut writers = facts::writers(state, reports, |_| false);

@@ -3,15 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use twinfeed_model::{
+    connector::Assignment,
+    ids::{NodeId, WriterId},
+};
 use twinfeed_writer::Backoff;
 
-use crate::{
-    control::{NodeFacts, Placement, WriterFacts, even_out},
-    model::{
-        connector::Assignment,
-        ids::{NodeId, WriterId},
-    },
-};
+use crate::control::{NodeFacts, Placement, WriterFacts, even_out};
 
 /// Pause after a node joins or leaves, or a writer loses redundancy. Longer than a node's downtime in a rolling
 /// restart. Anything that lasts longer (a node drained for a week, subscriptions that never align) must not block

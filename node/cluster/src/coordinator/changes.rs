@@ -8,15 +8,13 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-
-use crate::{
-    health::differ_in_state,
-    model::{
-        ids::NodeId,
-        report::{ClusterView, NodeReport, NodeView, WriterReport},
-        task::TaskReports,
-    },
+use twinfeed_model::{
+    ids::NodeId,
+    report::{ClusterView, NodeReport, NodeView, WriterReport},
+    task::TaskReports,
 };
+
+use crate::health::differ_in_state;
 
 /// Maximum streams per node whose samples of differing messages are sent, at about 8 KiB each. The others send only
 /// the result of the comparison.
@@ -247,8 +245,9 @@ impl ViewDeltaEncoder {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::report::Comparison;
+
     use super::*;
-    use crate::model::report::Comparison;
 
     fn report(streams: &[(&str, u64, bool)]) -> NodeReport {
         let stream = |(name, committed, delivering): &(&str, u64, bool)| {

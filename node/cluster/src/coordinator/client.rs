@@ -10,6 +10,12 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, transport::Endpoint};
+use twinfeed_model::{
+    event::EventWatermarks,
+    ids::NodeId,
+    report::{ClusterView, NodeReport, StreamReports},
+    task::TaskReports,
+};
 use twinfeed_proto::internal::{
     Envelope, PresenceReport, PresenceView, presence_service_client::PresenceServiceClient,
 };
@@ -24,12 +30,6 @@ use super::{
 use crate::{
     events::EventLog,
     health::NO_LEADER,
-    model::{
-        event::EventWatermarks,
-        ids::NodeId,
-        report::{ClusterView, NodeReport, StreamReports},
-        task::TaskReports,
-    },
     raft::{RaftHandle, RaftStatus},
 };
 

@@ -6,9 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use twinfeed_model::ids::WriterId;
 use twinfeed_writer::Backoff;
-
-use crate::model::ids::WriterId;
 
 /// Longer than the interruption of a move (a second or two) plus the time that the new pair needs to align.
 const HOLD_FIRST_MS: u64 = 10_000;

@@ -2,14 +2,15 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use twinfeed_model::{
+    connector::{Assignment, TargetState, Writer},
+    ids::{Epoch, NodeId, WriterId},
+    report::{NodeReport, WriterReport},
+};
+
 use crate::{
     control::{Liveness, NodeFacts, State, WriterFacts},
     health::StreamHealth,
-    model::{
-        connector::{Assignment, TargetState, Writer},
-        ids::{Epoch, NodeId, WriterId},
-        report::{NodeReport, WriterReport},
-    },
 };
 
 /// A live owner that has not committed pending records for this long is replaced by a standby that reaches Kafka and
@@ -191,13 +192,14 @@ pub(super) fn restarted_owners(
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::*;
-    use crate::model::{
+    use twinfeed_model::{
         command::{Command, Proposal},
         connector::{Config, NodeRecord},
         ids::ClusterId,
         report::{Role, SubscriptionReport},
     };
+
+    use super::*;
 
     const OWNER: NodeId = 1;
     const STANDBY: NodeId = 2;

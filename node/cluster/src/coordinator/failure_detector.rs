@@ -7,7 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{control::Liveness, model::ids::NodeId, raft::ProbeResult};
+use twinfeed_model::ids::NodeId;
+
+use crate::{control::Liveness, raft::ProbeResult};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct NodeHealth {

@@ -4,16 +4,15 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{balance::Balance, damping::Damping, facts};
-use crate::{
-    control::{Liveness, Placement, State, WriterFacts, solve},
-    model::{
-        command::{Command, Outcome, Proposal},
-        connector::{Assignment, Config, Connector, NodeRecord, TargetState},
-        ids::{NodeId, WriterId},
-        report::{NodeReport, Role, SubscriptionReport, WriterReport},
-    },
+use twinfeed_model::{
+    command::{Command, Outcome, Proposal},
+    connector::{Assignment, Config, Connector, NodeRecord, TargetState},
+    ids::{NodeId, WriterId},
+    report::{NodeReport, Role, SubscriptionReport, WriterReport},
 };
+
+use super::{balance::Balance, damping::Damping, facts};
+use crate::control::{Liveness, Placement, State, WriterFacts, solve};
 
 const NODES: NodeId = 9;
 const STEP_MS: u64 = 1_000;

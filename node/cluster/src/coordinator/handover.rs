@@ -4,14 +4,15 @@
 
 use std::collections::BTreeMap;
 
+use twinfeed_model::{
+    connector::{Assignment, Redundancy},
+    ids::{NodeId, WriterId},
+};
+
 use super::facts::{Reports, pairs_of};
 use crate::{
     control::{Liveness, NodeFacts, Placement, SecondStandbyChange, State, WriterFacts},
     health::StreamHealth,
-    model::{
-        connector::{Assignment, Redundancy},
-        ids::{NodeId, WriterId},
-    },
 };
 
 /// Connecting, subscribing and finding a position in the topic take two or three seconds.

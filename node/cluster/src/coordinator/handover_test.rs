@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
+use twinfeed_model::{
+    command::{Command, Proposal},
+    connector::NodeRecord,
+    report::{NodeReport, WriterReport},
+};
+
 use super::*;
-use crate::{
-    coordinator::facts::{
-        self,
-        tests::{fixture, outdated},
-    },
-    model::{
-        command::{Command, Proposal},
-        connector::NodeRecord,
-        report::{NodeReport, WriterReport},
-    },
+use crate::coordinator::facts::{
+    self,
+    tests::{fixture, outdated},
 };
 
 struct Case {

@@ -4,11 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use twinfeed_model::ids::{Epoch, NodeId};
+
 use super::facts::{Reports, pairs};
-use crate::{
-    control::{State, WriterFacts},
-    model::ids::{Epoch, NodeId},
-};
+use crate::control::{State, WriterFacts};
 
 /// The owner needs about five seconds from the standby's connect, and a stopping node waits ten.
 const WAIT_MS_MAX: u64 = 8_000;

@@ -8,15 +8,13 @@ use tokio::{
     sync::watch,
     time::{Instant, timeout_at},
 };
-
-use crate::{
-    control::{self, State},
-    model::{
-        connector::TargetState,
-        ids::{NodeId, WriterId},
-        report::{ClusterView, Role},
-    },
+use twinfeed_model::{
+    connector::TargetState,
+    ids::{NodeId, WriterId},
+    report::{ClusterView, Role},
 };
+
+use crate::control::{self, State};
 
 const LOG_TARGET: &str = "twinfeed_node::coordinator::leave";
 

@@ -5,14 +5,14 @@
 use std::{collections::BTreeMap, pin::pin};
 
 use futures_util::poll;
-
-use super::*;
-use crate::model::{
+use twinfeed_model::{
     command::{Command, Proposal},
     connector::{Config, NodeRecord, TargetState},
     ids::{ClusterId, Epoch},
     report::{NodeReport, NodeView, WriterReport},
 };
+
+use super::*;
 
 const ME: NodeId = 1;
 const OTHER: NodeId = 2;

@@ -35,23 +35,22 @@ mod slow_kafka;
 mod stagger;
 mod watchdog;
 
-pub use crate::deprecated::coordinator::*;
+use std::{sync::Arc, time::Duration};
+
 pub use actor::{Coordinator, CoordinatorHandle, coordinator};
 pub use client::{PresenceClient, keep_present, keep_present_with_tasks};
 pub use leave::Leaving;
-pub use server::PresenceServer;
-pub use watchdog::RuntimeWatchdog;
-
-use std::{sync::Arc, time::Duration};
-
 use serde::{Deserialize, Serialize};
+pub use server::PresenceServer;
 use tokio::{sync::watch, time::Instant};
-
-use self::changes::{ReportChange, ViewChange};
-use crate::model::{
+use twinfeed_model::{
     event::{Event, EventWatermarks, NumberedEvent},
     ids::NodeId,
 };
+pub use watchdog::RuntimeWatchdog;
+
+use self::changes::{ReportChange, ViewChange};
+pub use crate::deprecated::coordinator::*;
 
 /// A callback that adds the coordinator's events to the event log.
 pub type Emit = Arc<dyn Fn(Event) + Send + Sync>;

@@ -4,17 +4,18 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    changes::{ReportDeltaEncoder, ViewDeltaEncoder},
-    *,
-};
-use crate::model::{
+use twinfeed_model::{
     event::EventId,
     ids::Epoch,
     report::{
         ClusterView, Comparison, LocalSecondaryReport, NodeReport, NodeView, Role, SubscriptionReport,
         SubscriptionStats, WriterReport,
     },
+};
+
+use super::{
+    changes::{ReportDeltaEncoder, ViewDeltaEncoder},
+    *,
 };
 
 /// A node's report, then the leader's update.

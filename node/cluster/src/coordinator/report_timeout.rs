@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{control::WriterFacts, model::ids::WriterId};
+use twinfeed_model::ids::WriterId;
+
+use crate::control::WriterFacts;
 
 /// Reports arrive every few hundred milliseconds, and at once on a change.
 const REPORT_WAIT_MS_MAX: u64 = 5_000;

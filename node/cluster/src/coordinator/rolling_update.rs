@@ -4,12 +4,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use twinfeed_model::{connector::Connector, ids::NodeId, report::WriterReport};
+
 use super::facts::{Reports, is_warm, pairs};
-use crate::{
-    control::State,
-    health::StreamHealth,
-    model::{connector::Connector, ids::NodeId, report::WriterReport},
-};
+use crate::{control::State, health::StreamHealth};
 
 /// Minimum time for which `aligned` must hold, since the owner's report may still describe the standby's previous
 /// connection. Subscriptions with different channels align but may never be redundant. Shorter than the default
@@ -152,6 +150,8 @@ fn both_work(pair: &StreamHealth<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::command::{Command, Proposal};
+
     use super::{
         super::facts::{
             STALLED_MS_MAX,
@@ -159,7 +159,6 @@ mod tests {
         },
         *,
     };
-    use crate::model::command::{Command, Proposal};
 
     /// Returns None if nothing is due for the connector, otherwise whether both nodes restart.
     fn due(change: impl Fn(&mut WriterReport, &mut WriterReport)) -> Option<bool> {

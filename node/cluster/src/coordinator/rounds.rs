@@ -1,7 +1,9 @@
 //! Pacing of the leader's rounds over all streams. With ten thousand streams a round takes a while, and reports arrive
 //! constantly, most of them unchanged. Pure.
 
-use crate::{control::Liveness, model::ids::NodeId};
+use twinfeed_model::ids::NodeId;
+
+use crate::control::Liveness;
 
 /// The pause between rounds is this multiple of the last round's duration.
 const REST_SHARE: u64 = 5;

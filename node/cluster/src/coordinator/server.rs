@@ -15,7 +15,13 @@ use tokio::{
 };
 use tokio_stream::{Stream, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
+use twinfeed_model::{event::EventWatermarks, ids::NodeId, report::NodeReport};
 use twinfeed_proto::internal::{PresenceReport, PresenceView, presence_service_server::PresenceService};
+use twinfeed_runtime::{
+    clock::next_multiple,
+    supervise::{JobKind, Spawner},
+};
+use twinfeed_telemetry::cause;
 use twinfeed_wire::ConnectionPeer;
 
 use super::{
@@ -26,13 +32,9 @@ use super::{
     wait_for_events,
 };
 use crate::{
-    clock::next_multiple,
     events::EventLog,
     health::NO_LEADER,
-    model::{event::EventWatermarks, ids::NodeId, report::NodeReport},
     raft::{RaftHandle, RaftStatus},
-    supervise::{JobKind, Spawner},
-    telemetry::cause,
 };
 
 const LOG_TARGET: &str = "twinfeed_node::coordinator::server";

@@ -6,11 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use twinfeed_model::ids::NodeId;
+
 use super::facts::{Reports, pairs, pairs_of, stall_limit_ms, stalls};
-use crate::{
-    control::{State, WriterFacts},
-    model::ids::NodeId,
-};
+use crate::control::{State, WriterFacts};
 
 /// Time for which a node counts as slow after the last evidence.
 const SLOW_FOR_MS: u64 = 60_000;
@@ -65,16 +64,17 @@ impl SlowKafka {
 mod tests {
     use std::sync::Arc;
 
+    use twinfeed_model::{
+        command::{Command, Proposal},
+        connector::{NodeRecord, TargetState},
+        ids::{ClusterId, Epoch, WriterId},
+        report::{NodeReport, Role, WriterReport},
+    };
+
     use super::*;
     use crate::{
         control::{Liveness, solve},
         coordinator::facts,
-        model::{
-            command::{Command, Proposal},
-            connector::{NodeRecord, TargetState},
-            ids::{ClusterId, Epoch, WriterId},
-            report::{NodeReport, Role, WriterReport},
-        },
     };
 
     /// The writers, each with its owner and standby.

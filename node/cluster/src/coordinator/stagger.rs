@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    control::{Liveness, NodeFacts, WriterFacts},
-    model::ids::WriterId,
-};
+use twinfeed_model::ids::WriterId;
+
+use crate::control::{Liveness, NodeFacts, WriterFacts};
 
 /// Interval between moves: about the duration of one takeover.
 const MOVE_INTERVAL_MS: u64 = 100;

@@ -9,8 +9,7 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep},
 };
-
-use crate::supervise::{JobKind, Spawner};
+use twinfeed_runtime::supervise::{JobKind, Spawner};
 
 const BEAT: Duration = Duration::from_millis(500);
 /// Several times the scheduling delay with a thousand busy feeds on two cores. `cluster.dead_after` starts only after it.

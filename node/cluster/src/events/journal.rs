@@ -13,14 +13,12 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
+use twinfeed_model::{event::NumberedEvent, ids::NodeId};
+use twinfeed_runtime::supervise::JobError;
 
 use super::{
     log::{EventLog, Unwritten},
     store::{EvictedEvents, LOSSES_BYTES_MAX},
-};
-use crate::{
-    model::{event::NumberedEvent, ids::NodeId},
-    supervise::JobError,
 };
 
 const LOG_TARGET: &str = "twinfeed_node::events::journal";

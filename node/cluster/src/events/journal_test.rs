@@ -2,14 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+use twinfeed_model::event::EventId;
+use twinfeed_runtime::supervise::{JobKind, Supervisor};
+
 use super::*;
-use crate::{
-    events::{
-        log::tests::event,
-        store::{LOSSES_MAX, ROUTINE_MAX},
-    },
-    model::event::EventId,
-    supervise::{JobKind, Supervisor},
+use crate::events::{
+    log::tests::event,
+    store::{LOSSES_MAX, ROUTINE_MAX},
 };
 
 fn write(journal: &mut Journal) -> bool {

@@ -4,12 +4,12 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::{broadcast, watch};
-
-use super::store::{EventStore, EvictedEvents, LOSSES_MAX};
-use crate::model::{
+use twinfeed_model::{
     event::{Event, EventId, EventWatermarks, NumberedEvent},
     ids::NodeId,
 };
+
+use super::store::{EventStore, EvictedEvents, LOSSES_MAX};
 
 /// Maximum number of events by which a subscriber may lag.
 const BEHIND_MAX: usize = 1_000;

@@ -7,8 +7,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-
-use crate::model::event::{EventId, EventWatermarks, NumberedEvent};
+use twinfeed_model::event::{EventId, EventWatermarks, NumberedEvent};
 
 /// Maximum number of routine events: as many as the admin API returns at once.
 pub(super) const ROUTINE_MAX: usize = 1_000;

@@ -1,16 +1,17 @@
 //! The condition of a connector: its state, and whether it is at risk. `messages` explains it.
 
+use twinfeed_model::{
+    connector::{Assignment, Connector, Redundancy, TargetState},
+    ids::NodeId,
+    report::{SubscriptionReport, WriterReport},
+};
+pub use twinfeed_telemetry::StateLabel as ConnectorState;
+
 use super::{
     snapshot::ClusterSnapshot,
     stream::StreamHealth,
     tasks::{self, TaskCondition},
 };
-use crate::model::{
-    connector::{Assignment, Connector, Redundancy, TargetState},
-    ids::NodeId,
-    report::{SubscriptionReport, WriterReport},
-};
-pub use crate::telemetry::StateLabel as ConnectorState;
 
 /// Bounds of a server's greeting: the number of messages, on both subscriptions together, and the time after connecting.
 pub(super) const GREETINGS_MAX: u64 = 2;

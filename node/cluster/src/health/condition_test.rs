@@ -4,8 +4,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{condition::GREETINGS_MAX, *};
-use crate::model::{
+use twinfeed_model::{
     command::{Command, Proposal},
     connector::{Assignment, Config, Connector, NodeRecord, TargetState},
     ids::{ClusterId, Epoch, NodeId, WriterId},
@@ -13,6 +12,8 @@ use crate::model::{
         ClusterView, Comparison, LocalSecondaryReport, NodeReport, NodeView, Role, SubscriptionReport, WriterReport,
     },
 };
+
+use super::{condition::GREETINGS_MAX, *};
 
 pub(crate) const OWNER: NodeId = 1;
 pub(crate) const STANDBY: NodeId = 2;

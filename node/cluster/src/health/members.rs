@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use twinfeed_model::{connector::NodeRecord, ids::NodeId, report::NodeReport};
+
 use super::snapshot::{ClusterSnapshot, NodeState};
-use crate::model::{connector::NodeRecord, ids::NodeId, report::NodeReport};
 
 /// One node, as far as the responding node can see it.
 pub struct Member<'a> {

@@ -1,15 +1,16 @@
 //! The sentences of status: what is wrong, whether data is lost, and what happens next.
 
+use twinfeed_model::{
+    connector::{Connector, Redundancy},
+    report::{LocalSecondaryReport, WriterReport, warning_of},
+};
+
 use super::{
     condition::{Condition, Phase},
     mismatch,
     snapshot::{ClusterSnapshot, NodeState},
     stream::StreamHealth,
     tasks::{about, worst},
-};
-use crate::model::{
-    connector::{Connector, Redundancy},
-    report::{LocalSecondaryReport, WriterReport, warning_of},
 };
 
 /// Shorter waits for Kafka are not reported.

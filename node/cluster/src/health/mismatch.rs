@@ -3,7 +3,7 @@
 //! lost, or they are too far apart to be aligned. The payloads do not always show which, so the text names each remedy.
 //! Called by `messages`. Pure.
 
-use crate::model::report::{SubscriptionStats, WriterReport};
+use twinfeed_model::report::{SubscriptionStats, WriterReport};
 
 /// Time allowed for alignment unless a comparison shows a difference. A slow feed needs this long.
 const UNMATCHED_MS_MIN: u64 = 30_000;

@@ -1,6 +1,6 @@
 //! Tells a change of a stream's state, which is passed on at once, from a change of its counters, which can wait. Pure.
 
-use crate::model::report::{SubscriptionReport, WriterReport};
+use twinfeed_model::report::{SubscriptionReport, WriterReport};
 
 /// A shorter wait is normal: for the next commit, or for the slower subscription.
 const LASTING_MS_MIN: u64 = 500;

@@ -1,9 +1,8 @@
 //! Decides whether a connector can restart without a gap, and when a restart would lose messages. Pure.
 
-use crate::{
-    health::{ClusterSnapshot, Condition, ConnectorState, STALL_SHOWN_MS_MIN},
-    model::connector::{Connector, TargetState},
-};
+use twinfeed_model::connector::{Connector, TargetState};
+
+use crate::health::{ClusterSnapshot, Condition, ConnectorState, STALL_SHOWN_MS_MIN};
 
 /// How a connector restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

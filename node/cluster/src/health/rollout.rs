@@ -1,10 +1,11 @@
 //! Whether the next node of a rolling restart may stop, and whether a node may leave for good.
 
+use twinfeed_model::ids::NodeId;
+
 use super::{
     condition::{Condition, ConnectorState},
     snapshot::{ClusterSnapshot, NodeState},
 };
-use crate::model::ids::NodeId;
 
 /// Whether this node is a voter that the leader sees as up.
 pub fn is_full_member(snapshot: &ClusterSnapshot) -> bool {

@@ -2,14 +2,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use crate::{
-    control::State,
-    model::{
-        connector::{Assignment, Connector},
-        ids::NodeId,
-        report::{ClusterView, NodeReport, NodeView},
-    },
+use twinfeed_model::{
+    connector::{Assignment, Connector},
+    ids::NodeId,
+    report::{ClusterView, NodeReport, NodeView},
 };
+
+use crate::control::State;
 
 /// The `leader` of a view that no leader with a quorum keeps up to date. Node ids are never 0.
 pub(crate) const NO_LEADER: NodeId = 0;

@@ -1,7 +1,7 @@
 //! Whether a stream has a second copy, judged from the reports of its owner and its standbys. This is the only
 //! definition of "at risk".
 
-use crate::model::{
+use twinfeed_model::{
     connector::{Assignment, Connector},
     ids::NodeId,
     report::{NodeReport, Role, WriterReport},

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::{condition::ConnectorState, snapshot::ClusterSnapshot};
-use crate::{
-    control::Task,
-    model::{
-        connector::TargetState,
-        ids::NodeId,
-        task::{TaskPhase, TaskReport},
-    },
+use twinfeed_model::{
+    connector::TargetState,
+    ids::NodeId,
+    task::{TaskPhase, TaskReport},
 };
+
+use super::{condition::ConnectorState, snapshot::ClusterSnapshot};
+use crate::control::Task;
 
 /// The health of one task.
 #[non_exhaustive]

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use super::{
-    condition_test::{Case, OWNER, SPARE, STANDBY},
-    *,
-};
-use crate::model::{
+use twinfeed_model::{
     command::Command,
     ids::{NodeId, WriterId},
     report::ClusterView,
+};
+
+use super::{
+    condition_test::{Case, OWNER, SPARE, STANDBY},
+    *,
 };
 
 /// Returns the snapshot of node `me`, whose last view is that of `case`, while it takes `leader` for the leader.

@@ -2,10 +2,10 @@
 //! service on the internal listener uses this one check.
 
 use tonic::Status;
+use twinfeed_model::{connector::NodeRecord, ids::NodeId};
 use twinfeed_wire::{Certificate, ConnectionPeer, ExpectedNode, Protection};
 
 use super::member::Member;
-use crate::model::{connector::NodeRecord, ids::NodeId};
 
 /// The identity that a call claims.
 #[derive(Debug, Clone, Copy)]

@@ -10,9 +10,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 use openraft::{RaftMetrics, ServerState};
 use tokio::time::{Instant, timeout, timeout_at};
+use twinfeed_model::ids::NodeId;
 
 use super::{handle::RaftHandle, peers::ProbeResult};
-use crate::model::ids::NodeId;
 
 const LOG_TARGET: &str = "twinfeed_node::raft::campaign";
 

@@ -8,8 +8,7 @@ use std::{
 };
 
 use tokio::time::Instant;
-
-use crate::model::ids::NodeId;
+use twinfeed_model::ids::NodeId;
 
 /// Maximum number of remembered nodes. A cluster has at most 64; the rest were removed. All are forgotten when it is
 /// reached, which costs one needless heartbeat each.

@@ -10,7 +10,15 @@ use std::{
 use openraft::BasicNode;
 use tokio::{sync::watch, time::sleep};
 use tonic::{Code, Request, Status};
+use twinfeed_model::{
+    command::{Command, Outcome, Proposal},
+    connector::NodeRecord,
+    ids::{ClusterId, NodeId},
+    version::{SUPPORTED_VERSIONS, SupportedVersions},
+};
 use twinfeed_proto::internal::{AdoptRequest, JoinRequest};
+use twinfeed_runtime::clock::wall_ms;
+use twinfeed_telemetry::cause;
 use twinfeed_writer::Backoff;
 use uuid::Uuid;
 
@@ -22,16 +30,6 @@ use super::{
     leader::{Joiner, describe_refusal},
     member::Member,
     status::RaftStatus,
-};
-use crate::{
-    clock::wall_ms,
-    model::{
-        command::{Command, Outcome, Proposal},
-        connector::NodeRecord,
-        ids::{ClusterId, NodeId},
-        version::{SUPPORTED_VERSIONS, SupportedVersions},
-    },
-    telemetry::cause,
 };
 
 const LOG_TARGET: &str = "twinfeed_node::raft::driver";

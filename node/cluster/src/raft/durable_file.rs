@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use crate::faults::{self, Point};
+use twinfeed_runtime::faults::{self, Point};
 
 /// Writes `path` via `path` + ".tmp", with mode 0600: connector configurations may hold secrets.
 pub(super) fn replace(path: &Path, parts: &[&[u8]]) -> io::Result<()> {

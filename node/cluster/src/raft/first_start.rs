@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{
+use twinfeed_model::{
     ids::{ClusterId, NodeId},
     version::SupportedVersions,
 };

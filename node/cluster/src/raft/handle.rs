@@ -14,7 +14,12 @@ use tokio::{
     time::{Instant, sleep_until, timeout, timeout_at},
 };
 use tonic::Status;
+use twinfeed_model::{
+    command::{Command, Outcome, Proposal, request_digest},
+    ids::{Epoch, NodeId, WriterId},
+};
 use twinfeed_proto::internal::Envelope;
+use twinfeed_runtime::clock::wall_ms;
 use twinfeed_wire::ConnectionPeer;
 use uuid::Uuid;
 
@@ -36,14 +41,7 @@ use super::{
     superseded::REMOVED,
     type_config::Raft,
 };
-use crate::{
-    clock::wall_ms,
-    control::{State, WriterMerge},
-    model::{
-        command::{Command, Outcome, Proposal, request_digest},
-        ids::{Epoch, NodeId, WriterId},
-    },
-};
+use crate::control::{State, WriterMerge};
 
 const LOG_TARGET: &str = "twinfeed_node::raft::handle";
 

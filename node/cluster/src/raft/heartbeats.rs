@@ -12,9 +12,9 @@ use openraft::{
     raft::{AppendEntriesRequest, AppendEntriesResponse},
 };
 use tokio::time::{Instant, MissedTickBehavior, interval};
+use twinfeed_model::ids::NodeId;
 
 use super::{member::Member, type_config::Vote};
-use crate::model::ids::NodeId;
 
 /// A leader whose core has been blocked for this long is left to be replaced, as its disk may hang. The largest
 /// configuration is written in less on a disk that takes 200 kB a second.

@@ -14,9 +14,9 @@ use std::{
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use twinfeed_model::ids::{ClusterId, NodeId};
 
 use super::{durable_file, error::Error, lock_wait::wait_for_lock};
-use crate::model::ids::{ClusterId, NodeId};
 
 const VERSION: u32 = 1;
 pub(super) const FILE: &str = "identity.json";

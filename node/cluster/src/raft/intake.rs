@@ -9,16 +9,14 @@ use futures_util::{
 };
 use openraft::{ServerState, error::RaftError};
 use tokio::sync::Mutex;
+use twinfeed_model::command::{Command, Outcome, Proposal};
 
 use super::{
     leader::{LeaderResponse, unwritten},
     state_change::StateChange,
     type_config::{Raft, Vote},
 };
-use crate::{
-    control::State,
-    model::command::{Command, Outcome, Proposal},
-};
+use crate::control::State;
 
 /// Maximum size of a proposal as JSON, in bytes. The largest configuration fits even if every character is escaped.
 const PROPOSAL_BYTES_MAX: usize = 2 * 1024 * 1024;

@@ -11,6 +11,11 @@ use openraft::{
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use tonic::Status;
+use twinfeed_model::{
+    command::{Command, Outcome, Proposal},
+    connector::NodeRecord,
+    ids::NodeId,
+};
 use twinfeed_proto::internal::{AdoptRequest, JoinResponse};
 
 use super::{
@@ -20,14 +25,7 @@ use super::{
     transfer::keep_silent,
     type_config::{LogId, TypeConfig},
 };
-use crate::{
-    control::check_member,
-    model::{
-        command::{Command, Outcome, Proposal},
-        connector::NodeRecord,
-        ids::NodeId,
-    },
-};
+use crate::control::check_member;
 
 const LOG_TARGET: &str = "twinfeed_node::raft::leader";
 

@@ -3,7 +3,7 @@
 //! It is the id in the cluster state, which Kafka sees, and after a recovery also `+`, the new epoch floor, `.` and the
 //! survivor's node id. Persisted in the identity and compared between releases: never change the format.
 
-use crate::model::ids::{ClusterId, Epoch, NodeId};
+use twinfeed_model::ids::{ClusterId, Epoch, NodeId};
 
 /// Returns the id without its recovery: the one in the cluster state.
 pub(super) fn origin(id: &ClusterId) -> ClusterId {

@@ -23,6 +23,11 @@ use openraft::{
 };
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot, watch};
+use twinfeed_model::{
+    ids::NodeId,
+    version::{SUPPORTED_VERSIONS, UnsupportedVersion},
+};
+use twinfeed_runtime::faults::{self, Bug, Point};
 
 use super::{
     durable_file,
@@ -32,13 +37,6 @@ use super::{
     seal::{Seal, UnsealError},
     state_change::StateChange,
     type_config::{Entry, LogId, StorageError, TypeConfig, Vote},
-};
-use crate::{
-    faults::{self, Bug, Point},
-    model::{
-        ids::NodeId,
-        version::{SUPPORTED_VERSIONS, UnsupportedVersion},
-    },
 };
 
 const LOG_TARGET: &str = "twinfeed_node::raft::log_store";

@@ -14,12 +14,10 @@ use openraft::{
     storage::RaftLogStorageExt,
     testing::{StoreBuilder, Suite},
 };
+use twinfeed_model::command::{Command, Proposal};
 
 use super::*;
-use crate::{
-    model::command::{Command, Proposal},
-    raft::state_machine::StateMachine,
-};
+use crate::raft::state_machine::StateMachine;
 
 const CHILD_DIR: &str = "TWINFEED_TEST_LOG_CHILD_DIR";
 

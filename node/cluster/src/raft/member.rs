@@ -7,6 +7,11 @@ use std::sync::{
 
 use tokio::sync::watch;
 use tonic::Status;
+use twinfeed_model::{
+    connector::NodeRecord,
+    ids::{ClusterId, NodeId},
+    version::SUPPORTED_VERSIONS,
+};
 use twinfeed_proto::internal::Envelope;
 use twinfeed_wire::{ConnectionPeer, RejectionLog};
 
@@ -20,14 +25,7 @@ use super::{
     peers::Peers,
     type_config::Raft,
 };
-use crate::{
-    control::State,
-    model::{
-        connector::NodeRecord,
-        ids::{ClusterId, NodeId},
-        version::SUPPORTED_VERSIONS,
-    },
-};
+use crate::control::State;
 
 const LOG_TARGET: &str = "twinfeed_node::raft::member";
 

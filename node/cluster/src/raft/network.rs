@@ -21,6 +21,7 @@ use tokio::{
     time::timeout,
 };
 use tonic::{Code, Status};
+use twinfeed_model::ids::NodeId;
 use twinfeed_proto::internal::RaftRequest;
 
 use super::{
@@ -28,7 +29,7 @@ use super::{
     peers::Peers,
     type_config::{LogId, TypeConfig, Vote},
 };
-use crate::{control::State, model::ids::NodeId};
+use crate::control::State;
 
 /// A larger message gets a connection of its own, so that heartbeats and reads do not queue behind it. This many bytes
 /// take less than a heartbeat interval at 2 Mbit/s.

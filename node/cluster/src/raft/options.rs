@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use twinfeed_model::ids::Epoch;
 use twinfeed_wire::Protection;
 
 use super::{error::Error, seal::Seal};
-use crate::model::ids::Epoch;
 
 /// Options of one node.
 #[derive(Debug, Clone)]

@@ -15,6 +15,7 @@ use tonic::{
     Code, Request, Status,
     transport::{Channel, Endpoint},
 };
+use twinfeed_model::ids::NodeId;
 use twinfeed_proto::internal::{
     AdoptRequest, Envelope, ForwardRequest, HelloRequest, HelloResponse, JoinRequest, JoinResponse,
     membership_service_client::MembershipServiceClient, raft_service_client::RaftServiceClient,
@@ -26,7 +27,7 @@ use super::{
     leader::{LeaderRequest, LeaderResponse},
     options::Options,
 };
-use crate::{control::State, model::ids::NodeId};
+use crate::control::State;
 
 /// Timeout for a TCP connect, in milliseconds.
 const CONNECT_TIMEOUT_MS: u64 = 1_000;

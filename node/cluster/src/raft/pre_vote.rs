@@ -12,9 +12,9 @@ use std::{
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::time::{Instant, sleep};
+use twinfeed_model::ids::NodeId;
 
 use super::member::Member;
-use crate::model::ids::NodeId;
 
 /// How long a scheduling delay is remembered.
 const DELAY_WINDOW: Duration = Duration::from_secs(20);

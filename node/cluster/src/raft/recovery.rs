@@ -16,6 +16,9 @@ use openraft::{
     storage::{RaftLogStorage as _, RaftStateMachine as _},
 };
 use tokio::sync::watch;
+use twinfeed_model::ids::ClusterId;
+use twinfeed_runtime::clock::wall_ms;
+use twinfeed_telemetry::cause;
 
 use super::{
     error::Error,
@@ -30,7 +33,7 @@ use super::{
     stores::Stores,
     type_config::{LogId, StorageError, StoredMembership},
 };
-use crate::{clock::wall_ms, control::State, model::ids::ClusterId, telemetry::cause};
+use crate::control::State;
 
 /// Timeout for another node to respond, in milliseconds; ample for a busy one.
 const HELLO_TIMEOUT_MS: u64 = 3_000;

@@ -5,14 +5,13 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use super::{error::Error, leader::describe_refusal};
-use crate::{
-    control::State,
-    model::{
-        command::{Command, Outcome, Proposal},
-        ids::{Epoch, NodeId},
-    },
+use twinfeed_model::{
+    command::{Command, Outcome, Proposal},
+    ids::{Epoch, NodeId},
 };
+
+use super::{error::Error, leader::describe_refusal};
+use crate::control::State;
 
 /// The number of log entries that the survivor may have missed: hours of nothing but changes. As milliseconds it is
 /// under three hours, so the floor of a later recovery or of a new cluster can again be taken from the clock.

@@ -8,6 +8,10 @@ use openraft::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 use tonic::{Request, Response, Status, metadata::MetadataValue};
+use twinfeed_model::{
+    ids::{ClusterId, NodeId},
+    version::SUPPORTED_VERSIONS,
+};
 use twinfeed_proto::internal::{
     AdoptRequest, AdoptResponse, Envelope, ForwardRequest, ForwardResponse, HelloRequest, HelloResponse, JoinRequest,
     JoinResponse, RaftRequest, RaftResponse,
@@ -20,10 +24,6 @@ use super::{
     leader::{Joiner, LeaderRequest, LeaderResponse},
     member::Member,
     type_config::{TypeConfig, Vote},
-};
-use crate::model::{
-    ids::{ClusterId, NodeId},
-    version::SUPPORTED_VERSIONS,
 };
 
 /// Marks a join that a follower forwarded, so that two nodes that each take the other for the leader do not loop.

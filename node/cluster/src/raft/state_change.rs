@@ -1,11 +1,9 @@
 //! The content of a Raft log entry. [`Command`] is released and cannot gain a variant, so later kinds of change are here.
 
 use serde::{Deserialize, Serialize};
+use twinfeed_model::command::{Command, Proposal};
 
-use crate::{
-    control::WriterMerge,
-    model::command::{Command, Proposal},
-};
+use crate::control::WriterMerge;
 
 /// A change of the cluster state. Persisted: a proposal is encoded as it is, so that earlier releases can read it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,6 +15,7 @@ use openraft::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use twinfeed_model::{command::Outcome, ids::NodeId, version::SUPPORTED_VERSIONS};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
@@ -24,10 +25,7 @@ use super::{
     state_change::StateChange,
     type_config::{Entry, LogId, StorageError, StoredMembership, TypeConfig},
 };
-use crate::{
-    control::{State, StateError},
-    model::{command::Outcome, ids::NodeId, version::SUPPORTED_VERSIONS},
-};
+use crate::control::{State, StateError};
 
 type Meta = SnapshotMeta<NodeId, openraft::BasicNode>;
 

@@ -5,12 +5,12 @@
 use std::fs;
 
 use openraft::CommittedLeaderId;
-
-use super::*;
-use crate::model::{
+use twinfeed_model::{
     command::{Command, Proposal},
     ids::{ClusterId, Epoch},
 };
+
+use super::*;
 
 fn open(path: &Path) -> Result<StateMachine, Error> {
     StateMachine::open(path, "n1", Seal::default(), watch::Sender::default())

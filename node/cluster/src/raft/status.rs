@@ -4,9 +4,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use openraft::{ServerState, error::Fatal};
 use tokio::sync::watch;
+use twinfeed_model::ids::{ClusterId, NodeId};
 
 use super::{error::Error, member::Member};
-use crate::model::ids::{ClusterId, NodeId};
 
 /// This node's view of Raft; it may be stale on a node that others cannot reach.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

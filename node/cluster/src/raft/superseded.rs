@@ -5,9 +5,9 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use futures_util::future::try_join_all;
 use tokio::time::sleep;
+use twinfeed_model::{connector::NodeRecord, ids::ClusterId};
 
 use super::{error::Error, lineage, member::Member};
-use crate::model::{connector::NodeRecord, ids::ClusterId};
 
 const LOG_TARGET: &str = "twinfeed_node::raft::superseded";
 

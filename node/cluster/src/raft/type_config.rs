@@ -2,8 +2,9 @@
 
 use std::io::Cursor;
 
+use twinfeed_model::{command::Outcome, ids::NodeId};
+
 use super::state_change::StateChange;
-use crate::model::{command::Outcome, ids::NodeId};
 
 openraft::declare_raft_types!(
     /// Twinfeed's openraft configuration. A snapshot is the state's JSON in memory.

@@ -2,17 +2,15 @@
 
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
+use twinfeed_model::ids::{ClusterId, Epoch, NodeId, WriterId};
 use twinfeed_proto::internal::{
     self as wire, Envelope, relay_service_client::RelayServiceClient, standby_message::Kind,
 };
+use twinfeed_telemetry::cause;
 use twinfeed_writer::Backoff;
 
 use super::{convert, links::RelayConnections};
-use crate::{
-    model::ids::{ClusterId, Epoch, NodeId, WriterId},
-    relay_session::{RelaySession, SessionOffer, Weigh, direction},
-    telemetry::cause,
-};
+use crate::relay_session::{RelaySession, SessionOffer, Weigh, direction};
 
 const LOG_TARGET: &str = "twinfeed_node::relay::client";
 

@@ -3,21 +3,19 @@
 
 use prost::Message as _;
 use twinfeed_dedup::{Ack, Fingerprint, RecordId, Resolved, SubscriptionId, ToStandby};
+use twinfeed_model::{
+    frame::{Frame, FrameKind},
+    ids::StreamId,
+    relay::{OwnerMessage, StandbyMessage},
+};
 use twinfeed_proto::internal::{
     self as wire, AllSent, DigestBatch, FrameBatch, NextIndex, OwnerGreet, OwnerQuestion, OwnerWelcome,
     PartitionOffset, RelayedFrame, ResolvedRun, StandbyHello, SubscriptionChanged, SurplusSnapshot, Trail,
     UnseenRecord, Want, owner_message, standby_message,
 };
+use twinfeed_runtime::queue::{Note, Queued};
 
-use crate::{
-    model::{
-        frame::{Frame, FrameKind},
-        ids::StreamId,
-        relay::{OwnerMessage, StandbyMessage},
-    },
-    queue::{Note, Queued},
-    relay_session::StreamMessage,
-};
+use crate::relay_session::StreamMessage;
 
 /// Maximum number of frames that one message may resolve. Larger than any batch; bounds the memory that a peer can make
 /// this node allocate.

@@ -4,18 +4,16 @@
 
 use prost::Message as _;
 use twinfeed_dedup::{Ack, Fingerprint, RecordId, Resolved, SubscriptionId, ToStandby};
+use twinfeed_model::{
+    frame::{Frame, FrameKind},
+    ids::StreamId,
+    relay::{OwnerMessage, StandbyMessage},
+};
 use twinfeed_proto::internal as wire;
+use twinfeed_runtime::queue::{Note, Queued};
 
 use super::convert::{owner_from_wire, owner_to_wire, standby_from_wire, standby_to_wire};
-use crate::{
-    model::{
-        frame::{Frame, FrameKind},
-        ids::StreamId,
-        relay::{OwnerMessage, StandbyMessage},
-    },
-    queue::{Note, Queued},
-    relay_session::StreamMessage,
-};
+use crate::relay_session::StreamMessage;
 
 /// One message per line: its name and its bytes.
 const GOLDEN: &str = include_str!("../../../tests/relay.golden");

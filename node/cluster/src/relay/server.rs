@@ -9,22 +9,22 @@ use std::{
 use tokio::sync::mpsc;
 use tokio_stream::{Stream, StreamExt, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
+use twinfeed_model::{
+    ids::{Epoch, NodeId, WriterId},
+    relay::StandbyMessage,
+};
 use twinfeed_proto::internal::{
     self as wire, Envelope, StandbyOpening, relay_service_server::RelayService, standby_message::Kind,
 };
+use twinfeed_runtime::{
+    queue,
+    supervise::{JobKind, Spawner},
+};
+use twinfeed_telemetry::cause;
 use twinfeed_wire::ConnectionPeer;
 
 use super::convert;
-use crate::{
-    model::{
-        ids::{Epoch, NodeId, WriterId},
-        relay::StandbyMessage,
-    },
-    queue,
-    relay_session::{RelaySession, SessionOffer, StreamMessage, Weigh, direction},
-    supervise::{JobKind, Spawner},
-    telemetry::cause,
-};
+use crate::relay_session::{RelaySession, SessionOffer, StreamMessage, Weigh, direction};
 
 const LOG_TARGET: &str = "twinfeed_node::relay::server";
 

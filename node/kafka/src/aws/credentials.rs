@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use crate::model::secret::Secret;
+use twinfeed_model::secret::Secret;
 
 /// The last second of the year 9999, beyond which RFC 3339 has no form.
 const TIME_S_MAX: u64 = 253_402_300_799;

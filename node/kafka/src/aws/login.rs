@@ -7,6 +7,11 @@ use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
+use twinfeed_model::event::Event;
+use twinfeed_runtime::{
+    clock::wall_ms,
+    supervise::{JobKind, Spawner},
+};
 
 use super::{
     credentials::format_time,
@@ -14,11 +19,6 @@ use super::{
     renewal::{Condition, Renewal},
     signer::Token,
     source::Source,
-};
-use crate::{
-    clock::wall_ms,
-    model::event::Event,
-    supervise::{JobKind, Spawner},
 };
 
 const LOG_TARGET: &str = "twinfeed_node::aws::login";

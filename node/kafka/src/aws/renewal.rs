@@ -97,8 +97,9 @@ impl Renewal {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::secret::Secret;
+
     use super::*;
-    use crate::model::secret::Secret;
 
     const MINUTE_MS: u64 = 60_000;
 

@@ -2,9 +2,9 @@
 //! endpoints, XML from STS. Pure.
 
 use serde_json::Value;
+use twinfeed_model::secret::{HIDDEN, Secret};
 
 use super::credentials::{Credentials, parse_time};
-use crate::model::secret::{HIDDEN, Secret};
 
 /// Maximum number of characters shown of a server's error description.
 const DETAIL_CHARS_MAX: usize = 200;

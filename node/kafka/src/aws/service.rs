@@ -4,16 +4,16 @@
 use std::fmt;
 
 use http::Method;
+use twinfeed_model::{
+    feed_url::Endpoint,
+    network::{LINK_LOCAL, LOOPBACK, METADATA, NO_HOST, PRIVATE, TUNNELS},
+    secret::Secret,
+};
+use twinfeed_net::{
+    Client, HttpError, Policy, Redactor, Request, SecretAccess, SecretReader, SecretSources, TlsConfigs,
+};
 
 use super::{error::Error, response};
-use crate::{
-    model::{
-        feed_url::Endpoint,
-        network::{LINK_LOCAL, LOOPBACK, METADATA, NO_HOST, PRIVATE, TUNNELS},
-        secret::Secret,
-    },
-    net::{Client, HttpError, Policy, Redactor, Request, SecretAccess, SecretReader, SecretSources, TlsConfigs},
-};
 
 /// An `http` or `https` URL. It is shown without its path, which may identify a container's credentials.
 #[derive(Clone, PartialEq, Eq)]

@@ -80,8 +80,9 @@ fn hex(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::secret::Secret;
+
     use super::*;
-    use crate::model::secret::Secret;
 
     /// 2026-01-02T03:04:05.678Z
     const NOW_MS: u64 = 1_767_323_045_678;

@@ -4,6 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use http::Method;
+use twinfeed_model::secret::Secret;
+use twinfeed_telemetry::cause;
 
 use super::{
     credentials::Credentials,
@@ -11,7 +13,6 @@ use super::{
     response,
     service::{Call, Service, ServiceUrl},
 };
-use crate::{model::secret::Secret, telemetry::cause};
 
 /// Maximum size of a token file, in bytes. STS accepts tokens of up to 20,000 characters.
 const TOKEN_FILE_BYTES_MAX: u64 = 64 * 1024;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rdkafka::config::{ClientConfig, FromClientConfigAndContext, RDKafkaLogLevel};
+use twinfeed_model::connector::Config;
 
 use super::{
     callbacks::KafkaCallbacks,
@@ -10,7 +11,6 @@ use super::{
     properties::ALLOWED_FOR_PRODUCERS,
     tokens::{AnyClient, Tokens},
 };
-use crate::model::connector::Config;
 
 /// Above the largest backoff of a producer, so that a request which timed out always counts as retried.
 const SOCKET_TIMEOUT_MS: u64 = 5_000;

@@ -10,6 +10,7 @@ use std::{
 };
 
 use rdkafka::{config::ClientConfig, consumer::Consumer as _};
+use twinfeed_model::{connector::Config, ids::ClusterId};
 
 use super::{
     connection::Connection,
@@ -18,7 +19,6 @@ use super::{
     properties::{ALLOWED_FOR_PRODUCERS, check_property},
     record::FRAMING_BYTES_MAX,
 };
-use crate::model::{connector::Config, ids::ClusterId};
 
 /// Time after which the broker aborts an abandoned transaction. It bounds how long a dead writer without a successor
 /// blocks `read_committed` consumers; a takeover does not wait for it.

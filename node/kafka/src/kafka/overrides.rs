@@ -4,13 +4,14 @@
 //! weaken them. The API calls this on create, and `worker` when it creates a producer. Pure, except that librdkafka
 //! checks the values.
 
-use super::properties::{check_property, java_security};
-use crate::model::{
+use twinfeed_model::{
     connector::Config,
     secret::{Secret, SecretPart},
     spec::{FieldError, Warning},
     spec_keys::PRODUCER_OVERRIDE_PREFIX,
 };
+
+use super::properties::{check_property, java_security};
 
 /// Buffer space that a producer needs to hold the largest batch at once, including the overhead of its records.
 const BATCH_BYTES_MAX: u64 = 20 * 1024 * 1024;
@@ -270,9 +271,10 @@ fn unknown(name: &str) -> OverrideError {
 mod tests {
     use proptest::prelude::*;
     use rdkafka::ClientConfig;
+    use twinfeed_model::ids::ClusterId;
 
     use super::*;
-    use crate::{kafka::Options, model::ids::ClusterId};
+    use crate::kafka::Options;
 
     fn given(pairs: &[(&str, &str)]) -> Config {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()

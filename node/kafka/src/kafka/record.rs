@@ -3,10 +3,9 @@
 //!
 //! It is one header instead of seven because librdkafka allocates per header, which matters at 60,000 records/s.
 
+use twinfeed_model::ids::{ClusterId, Epoch};
 pub use twinfeed_writer::record::OutRecord;
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::model::ids::{ClusterId, Epoch};
 
 /// Key of the header that every record of Twinfeed carries. Persisted: never rename.
 pub const HEADER_KEY: &str = "tf";

@@ -19,12 +19,12 @@ use rdkafka::{
     producer::{BaseProducer, Producer as _},
     types::RDKafkaRespErr,
 };
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{
     blocking::{lock, spawn},
     callbacks::KafkaCallbacks,
 };
-use crate::clock::wall_ms;
 
 /// Interval of the check whether a token is due, and so of the calls to a source that fails.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);

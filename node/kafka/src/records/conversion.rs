@@ -11,6 +11,10 @@ use std::{
 
 use bytes::Bytes;
 use twinfeed_dedup::SubscriptionId;
+use twinfeed_model::{
+    message_match::Pointer,
+    spec::{PartitionChoice, TopicSpec, TopicsByValue},
+};
 use twinfeed_transform::{Cause, Chain, Failure, Fate, Message};
 use twinfeed_writer::{
     SkippedMessages,
@@ -18,10 +22,6 @@ use twinfeed_writer::{
 };
 
 use super::{event_time, fault::Fault, marks::RecordMarks, partitioner::partition_of, target::Target};
-use crate::model::{
-    message_match::Pointer,
-    spec::{PartitionChoice, TopicSpec, TopicsByValue},
-};
 
 /// The configuration for turning a stream's messages into records.
 #[derive(Debug, Clone)]

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use twinfeed_dedup::SubscriptionId;
-use twinfeed_writer::record::OutRecord;
-
-use crate::model::{
+use twinfeed_model::{
     message_match::MessageMatch,
     spec::{BookSpec, CursorSpec, FeedOptions, FeedRules},
 };
+use twinfeed_writer::record::OutRecord;
 
 /// Persisted in records: never rename.
 pub(crate) const CURSOR_HEADER: &str = "tf.cursor";

@@ -7,23 +7,21 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use twinfeed_cluster::health::ClusterSnapshot;
 use twinfeed_connectors::JsonObject;
+use twinfeed_kafka::kafka::{self, Target, record::stream_id};
+use twinfeed_model::{
+    classes::task_class,
+    connection_keys::CURSOR_OVERRIDE,
+    connector::{Config, Connector},
+    spec::{ConnectorSpec, CursorOverride, FeedOptions, RecordPolicy},
+};
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{ConnectorOffset, KAFKA_UNAVAILABLE, STOPPED_WITHIN};
-use crate::{
-    admin::{
-        Admin, Caller, Error,
-        connectors::{ChangeOptions, Update},
-    },
-    clock::wall_ms,
-    health::ClusterSnapshot,
-    kafka::{self, Target, record::stream_id},
-    model::{
-        classes::task_class,
-        connection_keys::CURSOR_OVERRIDE,
-        connector::{Config, Connector},
-        spec::{ConnectorSpec, CursorOverride, FeedOptions, RecordPolicy},
-    },
+use crate::admin::{
+    Admin, Caller, Error,
+    connectors::{ChangeOptions, Update},
 };
 
 const PARTITION: &str = "connector";

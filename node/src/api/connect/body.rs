@@ -11,12 +11,12 @@ use serde::{
     de::{DeserializeOwned, IgnoredAny},
 };
 use serde_json::value::RawValue;
-
-use super::{encoding, error::RestError};
-use crate::model::{
+use twinfeed_model::{
     connector::{Config, TargetState},
     spec::FieldError,
 };
+
+use super::{encoding, error::RestError};
 
 const NULL: &str = "Null value can not be supplied as the configuration value.";
 

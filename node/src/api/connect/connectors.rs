@@ -8,6 +8,12 @@ use axum::{
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
+use twinfeed_cluster::health::{ClusterSnapshot, Condition, TaskTotals};
+use twinfeed_model::{
+    classes::task_class,
+    connector::{Config, Connector, TargetState},
+    spec::ConnectorSpec,
+};
 
 use super::{
     RestCall, RestResult,
@@ -18,15 +24,7 @@ use super::{
     retry_on, retry_without_leader,
     validation::{check_identity, refusal},
 };
-use crate::{
-    admin::{ChangeOptions, Effect, Error, Saved, Update, find_connector},
-    health::{ClusterSnapshot, Condition, TaskTotals},
-    model::{
-        classes::task_class,
-        connector::{Config, Connector, TargetState},
-        spec::ConnectorSpec,
-    },
-};
+use crate::admin::{ChangeOptions, Effect, Error, Saved, Update, find_connector};
 
 const TASK_CLASS: &str = "io.conduktor.connect.websocket.WebSocketSourceTask";
 /// Characters to percent-encode in a path segment: all but the unreserved characters of RFC 3986.
@@ -243,6 +241,6 @@ fn topics(snapshot: &ClusterSnapshot, connector: &Connector) -> Vec<String> {
     let own = spec
         .records
         .calendar()
-        .map_or_else(|| [spec.topic.name].into(), |calendar| calendar.at(crate::clock::wall_ms()));
+        .map_or_else(|| [spec.topic.name].into(), |calendar| calendar.at(twinfeed_runtime::clock::wall_ms()));
     own.into_iter().chain(spec.records.other_topics).collect()
 }

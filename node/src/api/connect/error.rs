@@ -6,11 +6,11 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde_json::json;
+use twinfeed_model::spec::FieldError;
 
 use crate::{
     admin::{Error, KAFKA_UNAVAILABLE},
     api::browser::denial_status,
-    model::spec::FieldError,
 };
 
 /// Clients match on this text to recognise a transient error.

@@ -5,8 +5,7 @@ use twinfeed_config::{
     Importance::{High, Low},
     Key, KeyKind,
 };
-
-use crate::model::framework_keys as framework;
+use twinfeed_model::framework_keys as framework;
 
 /// A key with its position and appearance in a form.
 pub(super) struct FormField {

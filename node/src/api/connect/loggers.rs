@@ -8,9 +8,10 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
+use twinfeed_telemetry::levels::Logger;
 
 use super::{RestCall, RestResult, body, error::RestError, ok};
-use crate::{api::log_levels::LogLevels, telemetry::levels::Logger};
+use crate::api::log_levels::LogLevels;
 
 #[derive(Deserialize)]
 struct SetLevelBody {

@@ -14,7 +14,6 @@ mod resource;
 mod responses;
 mod validation;
 
-pub use crate::deprecated::api_connect::*;
 use std::{io, sync::Arc, time::Duration};
 
 use axum::{
@@ -28,6 +27,7 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::{sync::OnceCell, time::Instant};
 use tokio_util::sync::CancellationToken;
+use twinfeed_model::connector::TargetState;
 use twinfeed_wire::{ConnectionPeer, Listener};
 
 use self::{error::RestError, resource::ConnectResource};
@@ -37,10 +37,8 @@ use super::{
     guard::{CallOutcome, Guard},
     page::{self, StatusPage},
 };
-use crate::{
-    admin::{Admin, Caller, Error},
-    model::connector::TargetState,
-};
+use crate::admin::{Admin, Caller, Error};
+pub use crate::deprecated::api_connect::*;
 
 /// The Connect release whose API is implemented. Tools read it from `GET /` to detect features.
 const KAFKA_VERSION: &str = "4.3.0";

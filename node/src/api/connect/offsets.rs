@@ -2,12 +2,10 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use twinfeed_model::{connector::TargetState, rule_keys::CURSOR_FIELD};
 
 use super::{RestCall, RestResult, body, error::RestError, ok};
-use crate::{
-    admin::{ConnectorOffset, find_connector},
-    model::{connector::TargetState, rule_keys::CURSOR_FIELD},
-};
+use crate::admin::{ConnectorOffset, find_connector};
 
 /// The kind of offsets that a connector has.
 #[derive(PartialEq, Eq)]

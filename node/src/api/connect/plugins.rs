@@ -7,6 +7,14 @@ use serde::Serialize;
 use serde_json::json;
 use twinfeed_config::{Key, KeyKind, KeyTable};
 use twinfeed_connectors::ConnectorClass;
+use twinfeed_model::{
+    classes::{ALL_CLASSES, TWINFEED_GROUP, all_keys, all_tables, connector_class, find_class},
+    connector::Config,
+    foreign_keys::foreign_key,
+    redaction::echoed_config,
+    spec::FieldError,
+    spec_keys::CONNECTOR_CLASS,
+};
 use twinfeed_transform::PluginKind;
 
 use super::{
@@ -20,14 +28,6 @@ use super::{
 use crate::{
     admin::{Error, check_size},
     api::plugins::{beside_connector, connector_type},
-    model::{
-        classes::{ALL_CLASSES, TWINFEED_GROUP, all_keys, all_tables, connector_class, find_class},
-        connector::Config,
-        foreign_keys::foreign_key,
-        redaction::echoed_config,
-        spec::FieldError,
-        spec_keys::CONNECTOR_CLASS,
-    },
 };
 
 const ALIAS_SUFFIX: &str = "Connector";

@@ -179,8 +179,9 @@ pub(super) const PATHS: [&str; 22] = [
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_cluster::access::{RequiredPermission, method};
+
     use super::*;
-    use crate::access::{RequiredPermission, method};
 
     #[test]
     fn names_are_decoded_and_a_trailing_slash_is_ignored() {

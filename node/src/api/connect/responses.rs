@@ -4,21 +4,18 @@
 //! subscription appears as task 1, so that UIs for Connect show it.
 
 use serde::Serialize;
+use twinfeed_cluster::health::{ClusterSnapshot, Condition, ConnectorState, TaskCondition};
+use twinfeed_model::{
+    access::AccessRole,
+    classes::connector_class,
+    connector::{Config, Connector, Redundancy, TargetState},
+    ids::NodeId,
+    redaction::{echoed_config, redacted_config},
+    spec_keys::{CONNECTOR_CLASS, CONNECTOR_CLASSES, TASKS_MAX},
+};
 
 use super::VERSION;
-use crate::{
-    admin::Caller,
-    api::plugins::connector_type,
-    health::{ClusterSnapshot, Condition, ConnectorState, TaskCondition},
-    model::{
-        access::AccessRole,
-        classes::connector_class,
-        connector::{Config, Connector, Redundancy, TargetState},
-        ids::NodeId,
-        redaction::{echoed_config, redacted_config},
-        spec_keys::{CONNECTOR_CLASS, CONNECTOR_CLASSES, TASKS_MAX},
-    },
-};
+use crate::{admin::Caller, api::plugins::connector_type};
 
 const FAILED: &str = "FAILED";
 const RUNNING: &str = "RUNNING";

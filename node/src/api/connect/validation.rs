@@ -1,15 +1,14 @@
 //! Configuration errors in Connect's words and order: the name, the class, then all other keys. Pure.
 
-use super::error::RestError;
-use crate::{
-    admin::{CONFIG_FIELD, Error, check_size},
-    model::{
-        connector::Config,
-        redaction::redacted_config,
-        spec::{FieldError, check_connector_name},
-        spec_keys::{CONNECTOR_CLASS, WEBSOCKET_URL},
-    },
+use twinfeed_model::{
+    connector::Config,
+    redaction::redacted_config,
+    spec::{FieldError, check_connector_name},
+    spec_keys::{CONNECTOR_CLASS, WEBSOCKET_URL},
 };
+
+use super::error::RestError;
+use crate::admin::{CONFIG_FIELD, Error, check_size};
 
 /// Checks what Connect requires beyond the admin service: a class, and no other name inside the configuration.
 pub(super) fn check_identity(name: &str, config: &Config) -> Result<(), RestError> {

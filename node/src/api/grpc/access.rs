@@ -2,15 +2,13 @@
 
 use prost_types::Timestamp;
 use tonic::{Request, Response};
+use twinfeed_cluster::access::AuthMethod;
+use twinfeed_model::access::{AccessRole, Token};
 use twinfeed_proto::admin::{self, access_service_server::AccessService};
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{Answer, convert::timestamp, split_request};
-use crate::{
-    access::AuthMethod,
-    admin::{Admin, NewToken},
-    clock::wall_ms,
-    model::access::{AccessRole, Token},
-};
+use crate::admin::{Admin, NewToken};
 
 #[tonic::async_trait]
 impl AccessService for Admin {

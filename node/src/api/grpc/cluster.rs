@@ -2,14 +2,12 @@
 
 use futures_util::StreamExt;
 use tonic::{Request, Response};
+use twinfeed_cluster::health::{Condition, problems};
 use twinfeed_proto::admin::{self, cluster_service_server::ClusterService};
+use twinfeed_telemetry::levels::Logger;
 
 use super::{Answer, Answers, convert, deadline::wait_until, split_request};
-use crate::{
-    admin::{Admin, Error, EventQuery, Subject},
-    health::{Condition, problems},
-    telemetry::levels::Logger,
-};
+use crate::admin::{Admin, Error, EventQuery, Subject};
 
 /// Capabilities that a client may rely on, independently of the version. Entries are only ever added.
 const FEATURES: [&str; 8] =

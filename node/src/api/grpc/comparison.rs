@@ -1,15 +1,13 @@
 //! Compares a connector's two subscriptions for the admin API. Pure: based on the owner's latest report.
 
+use twinfeed_cluster::health::ClusterSnapshot;
+use twinfeed_model::report::{SubscriptionStats, WriterReport};
 use twinfeed_proto::admin::{
     CompareConnectorResponse, ComparedLine, SamplePair, Subscription, compare_connector_response::State,
 };
 
 use super::convert;
-use crate::{
-    admin::{Error, comparable},
-    health::ClusterSnapshot,
-    model::report::{SubscriptionStats, WriterReport},
-};
+use crate::admin::{Error, comparable};
 
 /// Time after which unaligned subscriptions count as unmatched. Most feeds align within a second or two.
 const MATCHING_MS_MAX: u64 = 30_000;
@@ -115,8 +113,9 @@ fn classify(owner: &WriterReport, subscriptions: &[Subscription]) -> (State, Str
 mod tests {
     use std::sync::Arc;
 
+    use twinfeed_model::report::{Comparison, LocalSecondaryReport};
+
     use super::*;
-    use crate::model::report::{Comparison, LocalSecondaryReport};
 
     fn line(role: &str, connected: bool) -> Subscription {
         Subscription { role: role.into(), node: format!("n-{role}"), connected, ..Subscription::default() }

@@ -3,6 +3,8 @@
 use futures_util::StreamExt;
 use prost::Message;
 use tonic::{Request, Response};
+use twinfeed_cluster::health::ClusterSnapshot;
+use twinfeed_model::connector::{Config, TargetState};
 use twinfeed_proto::admin::{self, connector_service_server::ConnectorService};
 
 use super::{
@@ -11,11 +13,7 @@ use super::{
     paging::{PageRequest, token_after},
     split_request, tap, watch,
 };
-use crate::{
-    admin::{Admin, CONFIG_FIELD, ChangeOptions, ConnectorOffset, Error, Saved, Update, find_connector},
-    health::ClusterSnapshot,
-    model::connector::{Config, TargetState},
-};
+use crate::admin::{Admin, CONFIG_FIELD, ChangeOptions, ConnectorOffset, Error, Saved, Update, find_connector};
 
 /// A page ends early at this size: clients accept messages of 4 MiB.
 const PAGE_BYTES_MAX: usize = 2 * 1024 * 1024;

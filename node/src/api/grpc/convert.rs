@@ -4,22 +4,22 @@
 use std::{collections::HashMap, time::Duration};
 
 use prost_types::Timestamp;
+use twinfeed_cluster::health::{
+    self, ClusterSnapshot, Condition, ConnectorState, Member, NodeState, Subscription, TaskCondition, TaskTotals,
+};
+use twinfeed_model::{
+    classes::{ALL_CLASSES, all_keys},
+    connector::{Config, Connector, Redundancy, TargetState},
+    event::Event,
+    redaction::redacted_config,
+    report::{NodeReport, WriterReport},
+    task::TaskReport,
+};
 use twinfeed_proto::admin;
 
 use crate::{
     admin::{Effect, KeyChange},
     api::plugins::{beside_connector, connector_type},
-    health::{
-        self, ClusterSnapshot, Condition, ConnectorState, Member, NodeState, Subscription, TaskCondition, TaskTotals,
-    },
-    model::{
-        classes::{ALL_CLASSES, all_keys},
-        connector::{Config, Connector, Redundancy, TargetState},
-        event::Event,
-        redaction::redacted_config,
-        report::{NodeReport, WriterReport},
-        task::TaskReport,
-    },
 };
 
 /// A connector with its status.

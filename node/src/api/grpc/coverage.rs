@@ -4,16 +4,14 @@ use std::time::Duration;
 
 use prost_types::Timestamp;
 use tonic::{Request, Response};
+use twinfeed_kafka::coverage::{Period, PeriodState};
 use twinfeed_proto::admin::{
     BackfillConnectorRequest, BackfillConnectorResponse, CoveragePeriod, GetCoverageRequest, GetCoverageResponse,
     RecordPosition, coverage_period::State, coverage_service_server::CoverageService,
 };
 
 use super::{Answer, convert::timestamp, deadline::wait_until, split_request};
-use crate::{
-    admin::Admin,
-    coverage::{Period, PeriodState},
-};
+use crate::admin::Admin;
 
 #[tonic::async_trait]
 impl CoverageService for Admin {

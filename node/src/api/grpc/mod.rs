@@ -32,13 +32,11 @@ use twinfeed_proto::{
         maintenance_service_server::{MaintenanceServiceServer, SERVICE_NAME as MAINTENANCE_SERVICE},
     },
 };
+use twinfeed_runtime::supervise::JobError;
 use twinfeed_wire::Listener;
 
 use super::guard::Guard;
-use crate::{
-    admin::{Admin, Caller},
-    supervise::JobError,
-};
+use crate::admin::{Admin, Caller};
 
 /// Maximum number of concurrent calls per connection.
 const STREAMS_MAX: u32 = 200;

@@ -5,8 +5,10 @@ use std::{collections::HashMap, time::Duration};
 
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
+use twinfeed_cluster::access::Denial;
+use twinfeed_model::spec::FieldError;
 
-use crate::{access::Denial, admin::Error, model::spec::FieldError};
+use crate::admin::Error;
 
 const DOMAIN: &str = "twinfeed.dev";
 /// The suggested retry delay, long enough for an election.
@@ -105,8 +107,11 @@ fn clip(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_cluster::raft;
+    use twinfeed_model::command::Outcome;
+
     use super::*;
-    use crate::{admin::Subject, model::command::Outcome, raft};
+    use crate::admin::Subject;
 
     fn reason(status: &Status) -> String {
         let details = status.get_error_details();

@@ -4,12 +4,10 @@ use prost::Message as _;
 use prost_types::Timestamp;
 use tokio_stream::Stream;
 use tonic::Status;
+use twinfeed_model::frame::{Frame, FrameKind};
 use twinfeed_proto::admin::{TapConnectorResponse, TappedMessage};
 
-use crate::{
-    model::frame::{Frame, FrameKind},
-    taps::Tap,
-};
+use crate::taps::Tap;
 
 /// Payloads are truncated to this size. The topic has the full message.
 const PAYLOAD_BYTES_MAX: usize = 64 * 1024;

@@ -6,16 +6,13 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 use tokio_stream::Stream;
 use tonic::Status;
+use twinfeed_cluster::{access::Principal, health::ClusterSnapshot};
 use twinfeed_proto::admin::{
     Connector, ConnectorStatus, Task, WatchConnectorsResponse, watch_connectors_response::Kind,
 };
 
 use super::convert;
-use crate::{
-    access::Principal,
-    admin::{Admin, Error},
-    health::ClusterSnapshot,
-};
+use crate::admin::{Admin, Error};
 
 /// Interval of the bookmarks that show an idle watcher that the stream is alive.
 const BOOKMARK_EVERY: Duration = Duration::from_secs(10);

@@ -1,8 +1,7 @@
 //! The periods of a stream's timeline, as the page reads them.
 
 use serde::Serialize;
-
-use crate::coverage::{Period, PeriodState};
+use twinfeed_kafka::coverage::{Period, PeriodState};
 
 #[derive(Debug, Serialize)]
 pub(super) struct TimelinePeriod {

@@ -3,11 +3,9 @@
 use axum::body::{Body, to_bytes};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use twinfeed_model::connector::Config;
 
-use crate::{
-    admin::{Admin, Caller, ChangeOptions, Effect, Error, Update},
-    model::connector::Config,
-};
+use crate::admin::{Admin, Caller, ChangeOptions, Effect, Error, Update};
 
 /// More than the largest configuration with every character escaped.
 const BODY_BYTES_MAX: usize = 4 << 20;

@@ -24,6 +24,8 @@ use percent_encoding::percent_decode_str;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 use tokio::time::Instant;
+use twinfeed_cluster::health::{ClusterSnapshot, Condition};
+use twinfeed_model::redaction::redacted_config;
 use twinfeed_wire::ConnectionPeer;
 
 use self::{
@@ -35,11 +37,7 @@ use super::{
     browser::{self, denial_status},
     guard::{CallOutcome, Guard},
 };
-use crate::{
-    admin::{Admin, Caller, Error, EventQuery, MOVE_WAIT, find_connector},
-    health::{ClusterSnapshot, Condition},
-    model::redaction::redacted_config,
-};
+use crate::admin::{Admin, Caller, Error, EventQuery, MOVE_WAIT, find_connector};
 
 /// The page's path prefix. It collides with no path of the Kafka Connect API.
 const ROOT: &str = "/ui";
@@ -307,8 +305,9 @@ fn status_of(error: &Error) -> StatusCode {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_cluster::access::method;
+
     use super::*;
-    use crate::access::method;
 
     #[test]
     fn every_endpoint_maps_to_an_admin_method_and_only_posts_make_changes() {

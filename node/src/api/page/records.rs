@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use serde::Serialize;
-
-use crate::kafka::task::Consumed;
+use twinfeed_kafka::kafka::task::Consumed;
 
 /// The longest part of a key, a value or an error that is sent to the browser.
 const EXCERPT_BYTES_MAX: usize = 2_000;

@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-
-use crate::{
+use twinfeed_cluster::{
     access::Principal,
-    clock::wall_ms,
     health::{self, ClusterSnapshot, Condition, NodeState, TaskCondition, TaskTotals},
-    model::{self, classes::connector_class, connector::Redundancy, report::WriterReport},
 };
+use twinfeed_model::{classes::connector_class, connector::Redundancy, report::WriterReport};
+use twinfeed_runtime::clock::wall_ms;
 
 /// The header of every page: the responding node, its cluster and the caller.
 #[derive(Debug, Serialize)]
@@ -272,8 +271,8 @@ impl<'a> Event<'a> {
         [self.kind, self.node, self.connector, self.message].iter().any(|text| text.to_lowercase().contains(search))
     }
 
-    pub(super) fn of(event: &'a model::event::Event) -> Self {
-        let model::event::Event { at_ms, kind, node, connector, message, attributes, .. } = event;
+    pub(super) fn of(event: &'a twinfeed_model::event::Event) -> Self {
+        let twinfeed_model::event::Event { at_ms, kind, node, connector, message, attributes, .. } = event;
         Self { at_ms: *at_ms, kind, node, connector, message, attributes }
     }
 }

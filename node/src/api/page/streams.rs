@@ -4,12 +4,12 @@
 use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
-
-use super::responses::{PageHeader, Stream};
-use crate::{
+use twinfeed_cluster::{
     access::Principal,
     health::{ClusterSnapshot, Condition, ConnectorState, cluster_problems},
 };
+
+use super::responses::{PageHeader, Stream};
 
 const PAGE_ROWS: usize = 50;
 

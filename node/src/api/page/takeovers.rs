@@ -1,8 +1,7 @@
 //! Recent takeovers, derived from the new owners' events. Pure.
 
 use serde::Serialize;
-
-use crate::model::event::Event;
+use twinfeed_model::event::Event;
 
 const SHOWN_MAX: usize = 10;
 /// Takeovers within this interval form one row, because all streams of a failed node move at once.

@@ -7,15 +7,12 @@ use std::{
 };
 
 use serde_json::Value;
-use twinfeed_properties::encoding::{self, DecodeError};
-
-use crate::{
-    config::WorkerFile,
-    model::{
-        connector::{Config, TargetState},
-        spec_keys::CONNECTOR_CLASS,
-    },
+use twinfeed_model::{
+    connector::{Config, TargetState},
+    spec_keys::CONNECTOR_CLASS,
 };
+use twinfeed_properties::encoding::{self, DecodeError};
+use twinfeed_settings::WorkerFile;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 

@@ -11,16 +11,14 @@ use std::{
 };
 
 use clap::Args as ClapArgs;
+use twinfeed_cluster::raft;
+use twinfeed_model::{defaults::with_defaults, spec::FieldError};
+use twinfeed_runtime::supervise::JobError;
+use twinfeed_settings::LoadedConfig;
 
 pub(super) use self::setup::Setup;
 use super::{options::admin_limits, refuse, run_loaded};
-use crate::{
-    admin,
-    config::LoadedConfig,
-    model::{defaults::with_defaults, spec::FieldError},
-    raft,
-    supervise::JobError,
-};
+use crate::admin;
 
 /// `twinfeed standalone`.
 #[derive(Debug, ClapArgs)]

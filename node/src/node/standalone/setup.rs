@@ -6,12 +6,11 @@ use std::{
     time::Duration,
 };
 
+use twinfeed_cluster::access::Principal;
+use twinfeed_model::{classes::task_class, connector::TargetState};
+
 use super::{files::Definition, java_offsets};
-use crate::{
-    access::Principal,
-    admin::{Admin, Caller, ChangeOptions, Error, KAFKA_UNAVAILABLE, Update},
-    model::{classes::task_class, connector::TargetState},
-};
+use crate::admin::{Admin, Caller, ChangeOptions, Error, KAFKA_UNAVAILABLE, Update};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const KAFKA_RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
+use twinfeed_model::ids::StreamId;
+use twinfeed_runtime::{
+    clock::{wall_ms, wall_ns},
+    supervise::JobKind,
+};
+use twinfeed_websocket::Archive;
 use twinfeed_writer::{Epoch, Fact};
 
 use super::WriterActor;
-use crate::{
-    clock::{wall_ms, wall_ns},
-    feed::Archive,
-    model::ids::StreamId,
-    pipeline::archive::{FillJob, OpenGaps, StreamRequest, Topics},
-    supervise::JobKind,
-};
+use crate::pipeline::archive::{FillJob, OpenGaps, StreamRequest, Topics};
 
 /// The running jobs. Removing one stops it.
 pub(super) type ArchiveJobs = BTreeMap<StreamId, ArchiveJob>;

@@ -11,21 +11,19 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::BoxFuture, stream::FuturesUnordered};
+use twinfeed_model::{
+    frame::{FeedEvent, Frame},
+    ids::StreamId,
+};
+use twinfeed_websocket::RequestError;
 use twinfeed_writer::{Epoch, Input};
 
 use super::WriterActor;
-use crate::{
-    feed::{self, RequestError},
-    model::{
-        frame::{FeedEvent, Frame},
-        ids::StreamId,
-    },
-    pipeline::{
-        books::{BookSink, Books, FetchFailure},
-        connections::ConnectionSlot,
-        relay_end::RelayEvent,
-        scheduler::Traffic,
-    },
+use crate::pipeline::{
+    books::{BookSink, Books, FetchFailure},
+    connections::ConnectionSlot,
+    relay_end::RelayEvent,
+    scheduler::Traffic,
 };
 
 /// With more deferred events than this, all holds of the stream end.
@@ -180,7 +178,8 @@ impl WriterActor {
             {
                 let feed = feed.clone();
                 let spec = Arc::clone(entry.books.spec());
-                let request = async move { (stream, hold, feed::fetch_book(&feed, &spec, &symbol).await) };
+                let request =
+                    async move { (stream, hold, twinfeed_websocket::fetch_book(&feed, &spec, &symbol).await) };
                 self.books.requests.push(request.boxed());
             }
             if entry.books.wants_ping() {

@@ -2,13 +2,11 @@
 
 use std::time::Instant;
 
+use twinfeed_model::{ids::StreamId, subscription_names::SubscriptionNames};
 use twinfeed_writer::{AssignedRole, Fact, Input};
 
 use super::{CLOCK_ORIGIN, DRAIN_MAX, WriterActor};
-use crate::{
-    model::{ids::StreamId, subscription_names::SubscriptionNames},
-    pipeline::{connections::ConnectionSlot, handle::WriterCommand, options::StreamSetup, warm_up::WarmUp},
-};
+use crate::pipeline::{connections::ConnectionSlot, handle::WriterCommand, options::StreamSetup, warm_up::WarmUp};
 
 impl WriterActor {
     pub(super) fn handle_command(&mut self, command: WriterCommand) {

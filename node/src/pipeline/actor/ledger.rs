@@ -2,14 +2,12 @@
 
 use std::time::Instant;
 
+use twinfeed_kafka::kafka::{Batch, Committed, Ledgers};
+use twinfeed_model::ids::StreamId;
 use twinfeed_writer::Fact;
 
 use super::WriterActor;
-use crate::{
-    kafka::{Batch, Committed, Ledgers},
-    model::ids::StreamId,
-    pipeline::tails::CompleteThrough,
-};
+use crate::pipeline::tails::CompleteThrough;
 
 impl WriterActor {
     /// Returns the ledgers for the records of the write that the writer has just ordered.

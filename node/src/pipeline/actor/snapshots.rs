@@ -12,17 +12,16 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::BoxFuture};
+use twinfeed_model::{
+    frame::{FeedEvent, Frame},
+    ids::StreamId,
+};
+use twinfeed_runtime::queue;
 use twinfeed_writer::{ConnectionSnapshot, Input};
 
 use super::WriterActor;
-use crate::{
-    feed,
-    model::{
-        frame::{FeedEvent, Frame},
-        ids::StreamId,
-    },
-    pipeline::{connections::ConnectionSlot, relay_end::RelayEvent, scheduler::Traffic, snapshot_places::places},
-    queue,
+use crate::pipeline::{
+    connections::ConnectionSlot, relay_end::RelayEvent, scheduler::Traffic, snapshot_places::places,
 };
 
 const FETCH_MAX: Duration = Duration::from_secs(5);
@@ -42,7 +41,7 @@ struct Fetch {
     began: Instant,
     session: BoxFuture<'static, ()>,
     events: queue::Receiver<FeedEvent>,
-    handle: feed::SessionHandle,
+    handle: twinfeed_websocket::SessionHandle,
     further: Vec<Frame>,
     last_snapshot_at: Instant,
     own: Vec<(u64, Vec<Frame>)>,
@@ -180,9 +179,10 @@ impl WriterActor {
         });
         let Some((stream, _, subscription)) = due else { return };
         let options = self.stream_table.setup(stream).map(|setup| Arc::clone(&setup.feed_options)).unwrap_or_default();
-        let (out, events) = feed::inbox(&subscription.spec);
-        let (session, handle) = feed::Session::new(subscription.clone(), out);
-        let session = session.with_context(feed::StreamContext { options, ..feed::StreamContext::default() });
+        let (out, events) = twinfeed_websocket::inbox(&subscription.spec);
+        let (session, handle) = twinfeed_websocket::Session::new(subscription.clone(), out);
+        let session =
+            session.with_context(twinfeed_websocket::StreamContext { options, ..feed::StreamContext::default() });
         let session = session.run().then(|()| pending()).boxed();
         let (further, own, others) = Default::default();
         let fetch = Fetch {

@@ -1,10 +1,11 @@
 //! Moves one stream, with its connections, spill and pending work, to the actor of another writer.
 
 use tokio::sync::oneshot;
+use twinfeed_model::ids::StreamId;
 use twinfeed_writer::Input;
 
 use super::WriterActor;
-use crate::{model::ids::StreamId, pipeline::pending::take_all};
+use crate::pipeline::pending::take_all;
 
 impl WriterActor {
     /// Stops writing a stream, and sends on `settled` once it may be split off. Without `settled`, writes it again.

@@ -3,22 +3,20 @@
 use std::time::Instant;
 
 use futures_util::FutureExt;
+use twinfeed_cluster::relay_session::StreamMessage;
 use twinfeed_dedup::ToStandby;
+use twinfeed_model::{
+    frame::FeedEvent,
+    relay::{OwnerMessage, StandbyMessage},
+};
+use twinfeed_runtime::faults::{self, Bug, Point};
 use twinfeed_writer::{AssignedRole, Fact, Input};
 
 use super::WriterActor;
-use crate::{
-    faults::{self, Bug, Point},
-    model::{
-        frame::FeedEvent,
-        relay::{OwnerMessage, StandbyMessage},
-    },
-    pipeline::{
-        connections::ConnectionSlot,
-        relay_end::{RelayEnd, RelayEvent},
-        scheduler::Traffic,
-    },
-    relay_session::StreamMessage,
+use crate::pipeline::{
+    connections::ConnectionSlot,
+    relay_end::{RelayEnd, RelayEvent},
+    scheduler::Traffic,
 };
 
 /// Maximum number of events handled before control is polled again. That poll costs more than a small event; a large

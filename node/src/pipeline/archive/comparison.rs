@@ -5,9 +5,10 @@
 use std::collections::HashMap;
 
 use twinfeed_dedup::{Distinct, FrameKind, MessageIdentity};
+use twinfeed_kafka::kafka::ScannedRecord;
+use twinfeed_model::frame::Frame;
 
 use super::Period;
-use crate::{kafka::ScannedRecord, model::frame::Frame};
 
 /// If this many messages arrive on average, it is very unlikely that none does.
 const EXPECTED_COPIES_MIN: u64 = 5;
@@ -91,7 +92,7 @@ mod tests {
     /// `topic` has each message with its receive time, which is 0 for a backfilled one. The period is from 10 to 20.
     fn compare(archive: &str, topic: &[(&str, u64)], distinct: Distinct) -> (String, bool) {
         let frame = |text: &str| Frame {
-            kind: crate::model::frame::FrameKind::Text,
+            kind: twinfeed_model::frame::FrameKind::Text,
             payload: text.to_owned().into(),
             received_at_ns: 0,
         };

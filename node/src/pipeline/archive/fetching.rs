@@ -3,16 +3,14 @@
 use std::{sync::Arc, time::Duration};
 
 use twinfeed_dedup::SequenceFields;
+use twinfeed_kafka::kafka::{ScanRange, ScannedRecord};
+use twinfeed_model::frame::Frame;
+use twinfeed_websocket::{Archive, ArchiveQuery, RequestError};
 use twinfeed_writer::BackfillRange;
 
 use super::{
     Period, Topics,
     numbers::{Channel, TopicNumbers},
-};
-use crate::{
-    feed::{Archive, ArchiveQuery, RequestError},
-    kafka::{ScanRange, ScannedRecord},
-    model::frame::Frame,
 };
 
 /// How often a request is tried during an outage of the archive, before what has been fetched so far is written.

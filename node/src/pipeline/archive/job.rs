@@ -10,6 +10,10 @@ use tokio::{
     time::sleep,
 };
 use twinfeed_dedup::{Distinct, MessageIdentity};
+use twinfeed_kafka::kafka::ScanRange;
+use twinfeed_model::frame::Frame;
+use twinfeed_runtime::clock::wall_ms;
+use twinfeed_websocket::Archive;
 use twinfeed_writer::{
     Backoff,
     completeness::{GapCause, ReportedGap},
@@ -20,13 +24,7 @@ use super::{
     comparison::Comparison,
     fetching::{self, Fetched},
 };
-use crate::{
-    clock::wall_ms,
-    feed::Archive,
-    kafka::ScanRange,
-    model::frame::Frame,
-    taps::{BackfillCounts, BackfillRequest},
-};
+use crate::taps::{BackfillCounts, BackfillRequest};
 
 /// How much earlier than the feed an archive may have a message.
 const ARCHIVE_LEAD_MS: u64 = 1_000;

@@ -6,9 +6,10 @@ use std::{
 };
 
 use twinfeed_dedup::{SequenceFields, SequenceRange};
+use twinfeed_kafka::kafka::ScannedRecord;
+use twinfeed_model::message_match::Pointer;
 
 use super::Period;
-use crate::{kafka::ScannedRecord, model::message_match::Pointer};
 
 const CHANNELS_MAX: usize = 65_536;
 

@@ -6,14 +6,14 @@ use std::{
 };
 
 use tokio_util::sync::CancellationToken;
-use twinfeed_writer::completeness::ReportedGap;
-
-use crate::{
-    clock::wall_ms,
+use twinfeed_kafka::{
     coverage::open_gaps,
     kafka::{self, HistoryScope, ScanRange, ScannedRecord, StreamLocation},
-    taps::Taps,
 };
+use twinfeed_runtime::clock::wall_ms;
+use twinfeed_writer::completeness::ReportedGap;
+
+use crate::taps::Taps;
 
 /// The longest read. One for an old gap passes all later records, because an earlier attempt may have written among them.
 const READ_MAX: Duration = Duration::from_secs(3_600);

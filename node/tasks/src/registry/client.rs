@@ -6,16 +6,12 @@ use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::json;
-use twinfeed_transform::{RegisteredSchema, SchemaError, SchemaFormat, SchemaQuery, SchemaRequest};
-
-use crate::{
-    model::{
-        feed_url::FeedUrl,
-        spec::{RegistryLogin, RegistrySpec},
-    },
-    net::DialOptions,
-    net::{Client, HttpError, Redactor, Request, Response, basic_authorization},
+use twinfeed_model::{
+    feed_url::FeedUrl,
+    spec::{RegistryLogin, RegistrySpec},
 };
+use twinfeed_net::{Client, DialOptions, HttpError, Redactor, Request, Response, basic_authorization};
+use twinfeed_transform::{RegisteredSchema, SchemaError, SchemaFormat, SchemaQuery, SchemaRequest};
 
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 const REFERENCES_MAX: usize = 200;

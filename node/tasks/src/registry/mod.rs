@@ -11,23 +11,22 @@ use std::{
 
 use tokio::runtime::Handle;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use twinfeed_cluster::{control::State, raft::RaftHandle};
+use twinfeed_model::{
+    command::{Command, Outcome, Proposal},
+    connector::Connector,
+    spec::RegistrySpec,
+};
+use twinfeed_net::DialOptions;
+use twinfeed_runtime::{
+    clock::wall_ms,
+    supervise::{JobKind, Spawner},
+};
 use twinfeed_transform::{RegisteredSchema, SchemaError, SchemaRequest, SchemaSource};
+use twinfeed_writer::Backoff;
 use xxhash_rust::xxh3::xxh3_128;
 
 use self::client::RegistryClient;
-use crate::{
-    clock::wall_ms,
-    control::State,
-    model::{
-        command::{Command, Outcome, Proposal},
-        connector::Connector,
-        spec::RegistrySpec,
-    },
-    net::DialOptions,
-    raft::RaftHandle,
-    supervise::{JobKind, Spawner},
-};
-use twinfeed_writer::Backoff;
 
 const LOG_TARGET: &str = "twinfeed_node::registry";
 

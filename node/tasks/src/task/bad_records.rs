@@ -1,14 +1,14 @@
 //! The handling of a record that cannot be converted or written: `errors.*`.
 
 use twinfeed_connectors::TaskError;
+use twinfeed_kafka::{
+    kafka::task::TaskRecord,
+    records::{Fault, Origin},
+};
+use twinfeed_model::{spec::ErrorPolicy, task::TaskId};
 use twinfeed_transform::{Cause, Encoded, Failure};
 
 use super::status::Counts;
-use crate::{
-    kafka::task::TaskRecord,
-    model::{spec::ErrorPolicy, task::TaskId},
-    records::{Fault, Origin},
-};
 
 const LOG_TARGET: &str = "twinfeed_node::task::bad_records";
 

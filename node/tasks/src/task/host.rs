@@ -4,8 +4,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
 use twinfeed_connectors::{Host, TaskError};
-
-use crate::net::DialOptions;
+use twinfeed_net::DialOptions;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -6,7 +6,17 @@ use std::{
 };
 
 use tokio_util::sync::CancellationToken;
+use twinfeed_cluster::raft::RaftHandle;
 use twinfeed_connectors::{AllowedPaths, Connector, TaskContext, TaskError};
+use twinfeed_kafka::kafka;
+use twinfeed_model::{
+    classes::task_class,
+    connector::{self, Config},
+    ids::Epoch,
+    spec::{FieldError, TaskSpec, is_resolved},
+    spec_keys::MESSAGE_BYTES_LARGEST,
+    task::{TaskId, TaskPhase},
+};
 use twinfeed_transform::SchemaSource;
 use twinfeed_writer::Backoff;
 
@@ -16,19 +26,6 @@ use super::{
     sink, source,
     status::{Emit, Status},
     topics::Topics,
-};
-use crate::{
-    kafka,
-    model::{
-        classes::task_class,
-        connector::{self, Config},
-        ids::Epoch,
-        spec::{FieldError, TaskSpec, is_resolved},
-        spec_keys::MESSAGE_BYTES_LARGEST,
-        task::{TaskId, TaskPhase},
-    },
-    net,
-    raft::RaftHandle,
 };
 
 /// The first delay before another attempt, which doubles up to a limit. A fault that needs an operator has the higher one.
@@ -44,7 +41,7 @@ pub struct TaskSettings {
     pub node: String,
     /// Its cluster id is not set.
     pub kafka: kafka::Options,
-    pub dial: net::DialOptions,
+    pub dial: twinfeed_net::DialOptions,
     pub files: AllowedPaths,
     pub emit: Emit,
 }

@@ -9,20 +9,20 @@ use std::{
 
 use tokio::sync::{mpsc, watch};
 use twinfeed_connectors::{Advance, Sink, SinkBatch, SinkTask, TaskError, TopicPartition};
+use twinfeed_kafka::{
+    kafka,
+    kafka::task::{
+        ConsumerSettings, Fetcher, GroupOffset, SinkGroup, TaskProducer, blocking, consumer_settings,
+        keeps_every_record,
+    },
+};
+use twinfeed_model::{spec::TopicSelection, task::TaskPhase};
 
 use super::{
     runner::{Attempt, invalid},
     sink_batch::{Batch, Positions, fingerprint},
     sink_start::{Discontinuity, PartitionFacts, share},
     status::Counts,
-};
-use crate::{
-    kafka,
-    kafka::task::{
-        ConsumerSettings, Fetcher, GroupOffset, SinkGroup, TaskProducer, blocking, consumer_settings,
-        keeps_every_record,
-    },
-    model::{spec::TopicSelection, task::TaskPhase},
 };
 
 /// Limit on the keys and values of a batch. Converted, they take several times as much, and three batches exist at once.

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use twinfeed_connectors::{Advance, Position, Rejected, SinkRecord, TaskError, TopicPartition};
+use twinfeed_kafka::{kafka::task::Consumed, records::Fault};
 use twinfeed_transform::Chain;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::bad_records::{converter_advice, record_fault};
-use crate::{kafka::task::Consumed, records::Fault};
 
 pub(super) type Positions = BTreeMap<TopicPartition, Position>;
 

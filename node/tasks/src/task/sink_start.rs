@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use twinfeed_connectors::{Position, TopicPartition};
+use twinfeed_kafka::kafka::task::GroupOffset;
+use twinfeed_model::spec::TopicSelection;
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::{kafka::task::GroupOffset, model::spec::TopicSelection};
 
 /// Returns the partitions of task `index` of `count`. The rule depends only on the configuration, so that tasks agree on
 /// it although they learn of a new topic at different times.

@@ -8,6 +8,19 @@ use std::{
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use twinfeed_connectors::{Polled, Source, SourceTask, TaskError, Unreadable};
+use twinfeed_kafka::{
+    kafka::{
+        TopicInfo,
+        task::{
+            ProducerIdentity, Repair, Repaired, SourceOffsets, StoredOffsets, TaskProducer, TaskRecord, blocking, fence,
+        },
+    },
+    records::{Fault, partition_of},
+};
+use twinfeed_model::{
+    spec::{TaskSpec, check_topic_name},
+    task::TaskPhase,
+};
 use twinfeed_transform::{ConnectRecord, Encoded};
 
 use super::{
@@ -15,19 +28,6 @@ use super::{
     runner::Attempt,
     status::Counts,
     topics,
-};
-use crate::{
-    kafka::{
-        TopicInfo,
-        task::{
-            ProducerIdentity, Repair, Repaired, SourceOffsets, StoredOffsets, TaskProducer, TaskRecord, blocking, fence,
-        },
-    },
-    model::{
-        spec::{TaskSpec, check_topic_name},
-        task::TaskPhase,
-    },
-    records::{Fault, partition_of},
 };
 
 /// Limits on what has been polled and not yet committed, and so on one transaction. A single poll may exceed the bytes.

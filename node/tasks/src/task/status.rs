@@ -6,14 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{
-    clock::wall_ms,
-    model::{
-        event::Event,
-        ids::Epoch,
-        task::{TaskId, TaskPhase, TaskReport},
-    },
+use twinfeed_model::{
+    event::Event,
+    ids::Epoch,
+    task::{TaskId, TaskPhase, TaskReport},
 };
+use twinfeed_runtime::clock::wall_ms;
 
 /// A step that takes longer is reported as waiting, although it has not failed yet.
 const SLOW_AFTER: Duration = Duration::from_secs(5);

@@ -7,11 +7,8 @@ use std::{
 };
 
 use twinfeed_connectors::TaskError;
-
-use crate::{
-    kafka::{self, TopicCreation, TopicInfo, task::task_error},
-    model::spec::TaskSpec,
-};
+use twinfeed_kafka::kafka::{self, TopicCreation, TopicInfo, task::task_error};
+use twinfeed_model::spec::TaskSpec;
 
 /// How long a topic's partition count and size limit are used before they are looked up again.
 const TOPIC_TTL: Duration = Duration::from_secs(60);

@@ -7,22 +7,19 @@ use tokio::{
     sync::watch,
 };
 use tokio_util::sync::CancellationToken;
+use twinfeed_cluster::{control::Task, raft::RaftHandle};
+use twinfeed_model::{
+    ids::Epoch,
+    task::{TaskId, TaskPhase, TaskReports},
+};
+use twinfeed_runtime::supervise::{JobError, JobHandle, JobKind, Spawner};
 
 use super::{
     runner::{Runner, TaskSettings},
     status::Status,
     topics::Topics,
 };
-use crate::{
-    control::Task,
-    model::{
-        ids::Epoch,
-        task::{TaskId, TaskPhase, TaskReports},
-    },
-    raft::RaftHandle,
-    registry::Registries,
-    supervise::{JobError, JobHandle, JobKind, Spawner},
-};
+use crate::registry::Registries;
 
 /// Interval at which reports are published, and ended tasks are replaced.
 const TICK: Duration = Duration::from_millis(200);

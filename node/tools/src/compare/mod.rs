@@ -13,10 +13,10 @@ use rdkafka::{
     consumer::{BaseConsumer, Consumer as _},
     error::KafkaError,
 };
+use twinfeed_runtime::clock::wall_ms;
 use xxhash_rust::xxh3::Xxh3;
 
 use self::matching::{Seen, pair};
-use crate::clock::wall_ms;
 
 /// Timeout of a request, and of the wait for the next record.
 const TIMEOUT: Duration = Duration::from_secs(15);

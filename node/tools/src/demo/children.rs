@@ -13,7 +13,6 @@ use tokio::{
 };
 
 use super::Error;
-use crate::config;
 
 /// Listeners per node: internal, admin, metrics, and Connect with the status page.
 const LISTENERS: usize = 4;
@@ -88,7 +87,7 @@ impl Node {
         let me = std::env::current_exe().map_err(io("cannot locate the running executable"))?;
         let mut command = Command::new(me);
         // Node settings in the user's environment must not affect the demo's nodes.
-        for variable in config::variables() {
+        for variable in twinfeed_settings::variables() {
             command.env_remove(variable);
         }
         let mut child = command

@@ -8,6 +8,7 @@ use twinfeed_proto::admin::{
     ConnectorState, ConnectorStatus, CreateConnectorRequest, GetConnectorRequest, GetStatusRequest, GetStatusResponse,
     cluster_service_client::ClusterServiceClient, connector_service_client::ConnectorServiceClient,
 };
+use twinfeed_runtime::supervise::Supervisor;
 
 use super::{
     Args, Error,
@@ -18,7 +19,6 @@ use super::{
 use crate::{
     feed::{self, FeedServer},
     pattern::PatternArgs,
-    supervise::Supervisor,
     verify,
 };
 

@@ -17,14 +17,14 @@ mod tempo;
 
 use std::{net::SocketAddr, time::Duration};
 
-pub use crate::deprecated::tools_feed::*;
 pub use command::Command;
 pub use ledger::{Ledger, Refusal, SubscriberEntry};
 pub use server::FeedServer;
 pub use tempo::{RatePeriod, Tempo, Timetable};
+use twinfeed_runtime::supervise::Supervisor;
 
 use super::pattern::{Pattern, PatternArgs, PatternError};
-use crate::supervise::Supervisor;
+pub use crate::deprecated::tools_feed::*;
 
 /// An error that prevents the feed from running.
 #[derive(Debug, thiserror::Error)]

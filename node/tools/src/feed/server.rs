@@ -16,6 +16,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tracing::debug;
+use twinfeed_runtime::{
+    clock::wall_ms,
+    supervise::{JobHandle, JobKind, Spawner},
+};
 
 use super::{
     Args, Error,
@@ -25,11 +29,7 @@ use super::{
     schedule::Schedule,
     subscriber::Subscriber,
 };
-use crate::{
-    clock::wall_ms,
-    pattern::Pattern,
-    supervise::{JobHandle, JobKind, Spawner},
-};
+use crate::pattern::Pattern;
 
 const LOG_TARGET: &str = "twinfeed_node::tools::feed::server";
 

@@ -16,6 +16,7 @@ use tokio_tungstenite::{
         protocol::{CloseFrame, Role, WebSocketConfig, frame::coding::CloseCode},
     },
 };
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{
     ConnectionMessageArgs, Faults,
@@ -24,7 +25,7 @@ use super::{
     schedule::Schedule,
     server::Shared,
 };
-use crate::{book::Snapshot, clock::wall_ms};
+use crate::book::Snapshot;
 
 /// Maximum number of messages between ledger updates, so that a dropped connection is not credited with many more.
 const BATCH_MESSAGES_MAX: u64 = 512;

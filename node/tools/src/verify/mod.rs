@@ -11,23 +11,22 @@ mod topic;
 
 use std::{path::PathBuf, time::Duration};
 
+pub use account::{Record, Silence, Verdict, Verifier};
+use gaps::Reported;
+pub use order::{Provenance, Stream};
 use rdkafka::{Message as _, message::BorrowedMessage};
 use tokio::{
     sync::watch,
     task::coop::consume_budget,
     time::{Instant, sleep},
 };
-
-pub use account::{Record, Silence, Verdict, Verifier};
-pub use order::{Provenance, Stream};
+use topic::{TopicReaders, provenance};
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{
     feed::{Ledger, Timetable},
     pattern::{Pattern, PatternArgs, PatternError},
 };
-use crate::clock::wall_ms;
-use gaps::Reported;
-use topic::{TopicReaders, provenance};
 
 const LOG_TARGET: &str = "twinfeed_node::tools::verify";
 

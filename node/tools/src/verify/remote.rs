@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use http::StatusCode;
 use tokio::{net::TcpStream, time::timeout};
+use twinfeed_net::get_over;
 
 use super::Error;
-use crate::{feed::Ledger, net::get_over};
+use crate::feed::Ledger;
 
 const FETCH_MAX: Duration = Duration::from_secs(5);
 const LEDGER_BYTES_MAX: usize = 64 * 1024 * 1024;

@@ -15,9 +15,9 @@ use rdkafka::{
     message::{BorrowedMessage, Headers as _},
 };
 use tokio::time::{Instant, sleep, timeout};
+use twinfeed_kafka::kafka::record::{HEADER_KEY, Stamp};
 
 use super::{Error, order::Provenance};
-use crate::kafka::record::{HEADER_KEY, Stamp};
 
 const LOG_TARGET: &str = "twinfeed_node::tools::verify::topic";
 

@@ -1,11 +1,12 @@
 //! The commands that change a writer's owner and standbys, and its epoch with them.
 
-use super::{Placement, State, no_node, no_writer, refused};
-use crate::model::{
+use twinfeed_model::{
     command::Outcome,
     connector::{Assignment, UrlSide},
     ids::{Epoch, NodeId, WriterId},
 };
+
+use super::{Placement, State, no_node, no_writer, refused};
 
 impl State {
     pub(super) fn want_owner(&mut self, log_index: u64, id: &WriterId, node: Option<NodeId>) -> Outcome {

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{Stamp, State, check_text, config_bytes, no_connector, refused, tasks::other_kind};
-use crate::{
-    control::limits::{CONFIG_BYTES_MAX, CONFIGS_BYTES_MAX, CONNECTORS_MAX},
-    model::{
-        command::Outcome,
-        connector::{Config, Connector, Redundancy, TargetState, Writer},
-        ids::WriterId,
-    },
+use twinfeed_model::{
+    command::Outcome,
+    connector::{Config, Connector, Redundancy, TargetState, Writer},
+    ids::WriterId,
 };
+
+use super::{Stamp, State, check_text, config_bytes, no_connector, refused, tasks::other_kind};
+use crate::control::limits::{CONFIG_BYTES_MAX, CONFIGS_BYTES_MAX, CONNECTORS_MAX};
 
 impl State {
     pub(super) fn create_connector(

@@ -6,16 +6,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde::Deserialize;
+use twinfeed_model::{
+    command::Command,
+    connector::{Assignment, Config, Connector, NodeRecord, TargetState, UrlSide, Writer},
+    ids::{ClusterId, Epoch, NodeId, WriterId},
+};
 
 use super::State;
-use crate::{
-    control::requests::Requests,
-    model::{
-        command::Command,
-        connector::{Assignment, Config, Connector, NodeRecord, TargetState, UrlSide, Writer},
-        ids::{ClusterId, Epoch, NodeId, WriterId},
-    },
-};
+use crate::control::requests::Requests;
 
 /// Snapshots of format 0 do not record when a connector was created, and all replicas must agree on a value.
 const CREATED: Epoch = Epoch(0);

@@ -7,14 +7,14 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-
-use super::{State, refused};
-use crate::model::{
+use twinfeed_model::{
     command::Outcome,
     connector::{Assignment, Writer},
     ids::{Epoch, WriterId},
     spec_keys::{COMMIT_INTERVAL_MS, SECONDARY_URL},
 };
+
+use super::{State, refused};
 
 /// The first cluster version in which writers follow their load.
 pub(super) const REGROUPING_VERSION: u32 = 3;

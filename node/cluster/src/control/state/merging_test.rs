@@ -2,12 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
-use super::*;
-use crate::model::{
+use twinfeed_model::{
     command::{Command, Proposal},
     connector::{Config, NodeRecord, TargetState},
     ids::{ClusterId, NodeId},
 };
+
+use super::*;
 
 fn id(name: &str) -> WriterId {
     WriterId(name.to_owned())

@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use super::{State, merging::REGROUPING_VERSION, refused};
-use crate::model::{
+use twinfeed_model::{
     command::{Command, Outcome},
     connector::{Config, Connector, TargetState, Writer},
     version::WRITER_MOVES_VERSION,
 };
+
+use super::{State, merging::REGROUPING_VERSION, refused};
 
 impl State {
     /// Checks that the cluster's version can give a connector the writer that `next` asks for.

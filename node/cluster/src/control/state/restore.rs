@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
-use super::{Stamp, State, check_text, refused, tasks::check_layout};
-use crate::{
-    control::limits::EPOCH_FLOOR_MAX,
-    model::{
-        command::Outcome,
-        connector::{Connector, Writer},
-        ids::{ClusterId, WriterId},
-        restore::{RestoreBatch, RunsOn, SavedConnector},
-        task::TaskLayout,
-    },
+use twinfeed_model::{
+    command::Outcome,
+    connector::{Connector, Writer},
+    ids::{ClusterId, WriterId},
+    restore::{RestoreBatch, RunsOn, SavedConnector},
+    task::TaskLayout,
 };
+
+use super::{Stamp, State, check_text, refused, tasks::check_layout};
+use crate::control::limits::EPOCH_FLOOR_MAX;
 
 impl State {
     /// Returns all connectors as a backup holds them.

@@ -4,12 +4,10 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use twinfeed_model::command::Outcome;
 
 use super::{State, no_connector, refused};
-use crate::{
-    control::limits::{CONNECTOR_SCHEMAS_BYTES_MAX, SCHEMAS_BYTES_MAX},
-    model::command::Outcome,
-};
+use crate::control::limits::{CONNECTOR_SCHEMAS_BYTES_MAX, SCHEMAS_BYTES_MAX};
 
 /// The schemas of one revision of a connector. Persisted: never rename a field.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,11 +65,12 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::model::{
+    use twinfeed_model::{
         command::{Command, Proposal},
         connector::{Config, TargetState},
     };
+
+    use super::*;
 
     #[test]
     fn the_first_schema_stays_until_the_connector_changes_or_the_space_is_needed() {

@@ -1,16 +1,15 @@
 //! Chooses the writer that a new connector joins (docs/adr/0013). Every replica must choose the same one, also when it
 //! replays its log, so changing the rule needs a new cluster version.
 
+use twinfeed_model::{
+    connector::{Config, Writer},
+    ids::WriterId,
+};
+
 use super::State;
-use crate::{
-    control::limits::{
-        RECENT_CONNECTORS_CHECKED, SHARED_WRITERS_PER_NODE, TOPIC_AFFINITY_SLACK, TOPIC_WRITER_CONNECTORS_MAX,
-        WRITERS_FOR_TOPIC_MIN,
-    },
-    model::{
-        connector::{Config, Writer},
-        ids::WriterId,
-    },
+use crate::control::limits::{
+    RECENT_CONNECTORS_CHECKED, SHARED_WRITERS_PER_NODE, TOPIC_AFFINITY_SLACK, TOPIC_WRITER_CONNECTORS_MAX,
+    WRITERS_FOR_TOPIC_MIN,
 };
 
 impl State {

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{Stamp, State, no_node, refused};
-use crate::{
-    control::limits::TASKS_PER_CONNECTOR_MAX,
-    model::{
-        command::Outcome,
-        connector::{Config, Connector, TargetState},
-        ids::{Epoch, NodeId, WriterId},
-        task::{TaskAssignment, TaskId, TaskLayout, TaskSet},
-    },
+use twinfeed_model::{
+    command::Outcome,
+    connector::{Config, Connector, TargetState},
+    ids::{Epoch, NodeId, WriterId},
+    task::{TaskAssignment, TaskId, TaskLayout, TaskSet},
 };
+
+use super::{Stamp, State, no_node, refused};
+use crate::control::limits::TASKS_PER_CONNECTOR_MAX;
 
 /// A task of a connector that should be running.
 #[derive(Debug, Clone, Copy)]

@@ -415,9 +415,10 @@ mod tests {
         mocking::MockCluster,
         types::{RDKafkaApiKey, RDKafkaRespErr},
     };
+    use twinfeed_model::ids::ClusterId;
 
     use super::*;
-    use crate::{kafka::Options, model::ids::ClusterId};
+    use crate::kafka::Options;
 
     /// After a refusal the partitions are queried in halves, and the first timeout expires between the two.
     #[test]

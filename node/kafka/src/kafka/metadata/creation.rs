@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::spec::TopicSpec;
+use twinfeed_model::spec::TopicSpec;
 
 /// The settings for creating a missing topic.
 #[derive(Debug, Clone, PartialEq, Eq)]

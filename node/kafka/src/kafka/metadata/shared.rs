@@ -13,20 +13,18 @@ use std::{
 };
 
 use rdkafka::Offset;
+use twinfeed_model::connector::Config;
 
 use super::{
     client::METADATA_TTL, history::ProducerHistory, limits::TopicLimits, marker_latency::MarkerLatency,
     topic_client::TopicClient,
 };
-use crate::{
-    kafka::{
-        blocking::lock,
-        connection::Connection,
-        error::Error,
-        partition::KafkaPartition,
-        tokens::{TokenSource, Tokens},
-    },
-    model::connector::Config,
+use crate::kafka::{
+    blocking::lock,
+    connection::Connection,
+    error::Error,
+    partition::KafkaPartition,
+    tokens::{TokenSource, Tokens},
 };
 
 /// Maximum number of shared clients, one per set of properties (connectors may differ). Further clients are not shared.
@@ -172,8 +170,10 @@ impl fmt::Debug for SharedTopicClients {
 
 #[cfg(test)]
 mod tests {
+    use twinfeed_model::ids::ClusterId;
+
     use super::*;
-    use crate::{kafka::Options, model::ids::ClusterId};
+    use crate::kafka::Options;
 
     #[test]
     fn only_writers_with_the_same_properties_share_a_client() {

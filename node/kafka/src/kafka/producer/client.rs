@@ -21,6 +21,7 @@ use rdkafka::{
     error::KafkaError,
     producer::{BaseProducer, BaseRecord, Producer as _, PurgeConfig},
 };
+use twinfeed_runtime::faults::{self, Bug, Point};
 
 use super::{
     batch::Batch,
@@ -34,7 +35,6 @@ use super::{
     },
 };
 use crate::{
-    faults::{self, Bug, Point},
     kafka::{
         blocking::{spawn, time_left},
         callbacks::{DeliveryReports, KafkaCallbacks},

@@ -13,25 +13,28 @@ use rdkafka::{
     error::{KafkaError, RDKafkaErrorCode as Code},
     producer::Producer as _,
 };
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{
     batch::{Batch, has_key, record_at, refused_record},
     leadership::{LEADER_LOOKUP_MS_MAX, transaction_log},
     transaction::{QUERY_MS_MAX, REPORTS_MS_MAX, Transaction},
 };
-use crate::kafka::{
-    callbacks::{DeliveryReports, UNCONFIRMED, Undelivered},
-    error::{
-        Error, ErrorClass, WriteError, class, describe, is_invalid_record, is_too_large, refusal, rejected,
-        unknown_partition,
+use crate::{
+    kafka::{
+        callbacks::{DeliveryReports, UNCONFIRMED, Undelivered},
+        error::{
+            Error, ErrorClass, WriteError, class, describe, is_invalid_record, is_too_large, refusal, rejected,
+            unknown_partition,
+        },
+        options::Options,
+        partition::{KafkaPartition, partitions_of},
+        record::{FRAMING_BYTES_MAX, OutRecord},
+        replicas,
+        topic::NO_KEY,
     },
-    options::Options,
-    partition::{KafkaPartition, partitions_of},
-    record::{FRAMING_BYTES_MAX, OutRecord},
-    replicas,
-    topic::NO_KEY,
+    records::Refusal,
 };
-use crate::{clock::wall_ms, records::Refusal};
 
 /// The streams at fault, by batch index.
 type StreamErrors = BTreeMap<usize, Error>;

@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use twinfeed_runtime::clock::wall_ms;
 use twinfeed_writer::{KafkaNotice, SkippedMessages, StreamId};
 
 use super::{
@@ -14,7 +15,6 @@ use super::{
     ledger::{Ledgers, StreamLedger},
 };
 use crate::{
-    clock::wall_ms,
     kafka::{
         error::{Error, WriteError, rejected},
         metadata::TopicLimits,

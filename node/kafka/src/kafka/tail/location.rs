@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use twinfeed_model::{
+    calendar::TopicCalendar,
+    spec::{ConnectorSpec, PartitionChoice, RecordPolicy},
+};
+
 use crate::{
     coverage::LOOK_BACK_MS,
-    model::{
-        calendar::TopicCalendar,
-        spec::{ConnectorSpec, PartitionChoice, RecordPolicy},
-    },
     records::{Target, partition_of},
 };
 

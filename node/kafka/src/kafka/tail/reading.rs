@@ -17,11 +17,11 @@ use rdkafka::{
     error::KafkaError,
     message::{BorrowedMessage, Headers as _},
 };
+use twinfeed_runtime::faults::{self, Point};
 use twinfeed_writer::Backoff;
 
 use super::found::{TailRecord, TimedTail};
 use crate::{
-    faults::{self, Point},
     kafka::{
         blocking::time_left,
         callbacks::KafkaCallbacks,

@@ -17,16 +17,14 @@ use rdkafka::{
     message::{BorrowedMessage, Headers as _},
 };
 use twinfeed_connectors::{TaskError, TopicPartition};
+use twinfeed_model::spec::TopicSelection;
 use twinfeed_transform::Encoded;
 
 use super::{
     client::{Client, Consumer, Offsets, REQUEST_TIMEOUT, offsets_of, partition_list},
     overrides::ConsumerSettings,
 };
-use crate::{
-    kafka::{blocking::lock, options::Options, staleness::StalenessDetector},
-    model::spec::TopicSelection,
-};
+use crate::kafka::{blocking::lock, options::Options, staleness::StalenessDetector};
 
 /// The start of the metadata of a committed offset that a task has copied. The target's position follows.
 const COPY: &str = "twinfeed:stored=";

@@ -1,6 +1,6 @@
 //! Validates a sink's `consumer.override.*` settings. Pure.
 
-use crate::model::{
+use twinfeed_model::{
     classes::CONSUMER_OVERRIDE_PREFIX,
     connector::Config,
     spec::{FieldError, Warning},

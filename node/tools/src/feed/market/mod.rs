@@ -14,6 +14,7 @@ use tokio::{
     time::timeout,
 };
 use tracing::debug;
+use twinfeed_runtime::supervise::{JobKind, Supervisor};
 
 use self::venue::Venue;
 use super::{
@@ -21,7 +22,6 @@ use super::{
     request::{Request, answer, upgrade},
     server::{ACCEPT_PAUSE, REQUEST_MAX},
 };
-use crate::supervise::{JobKind, Supervisor};
 
 const LOG_TARGET: &str = "twinfeed_node::tools::feed::market";
 

@@ -7,9 +7,9 @@ use std::{
 
 use serde::Serialize;
 use tokio::time::Instant;
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{MarketArgs, symbol::Symbol};
-use crate::clock::wall_ms;
 
 /// As many as a market's definition can have.
 pub(super) const SYMBOLS_MAX: usize = 100_000;
