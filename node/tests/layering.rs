@@ -396,20 +396,15 @@ fn check_words(source: &Source, found: &mut Vec<String>) {
     }
 }
 
-/// Users filter logs by the modules of `twinfeed_node`, but the default target of a line is the crate that contains it.
+/// Users filter logs by the modules of `twinfeed_node`, but the target of a line is the crate that contains it.
 fn check_log_targets(source: &Source, found: &mut Vec<String>) {
-    let crates = ["cluster", "kafka", "net", "runtime", "settings", "tasks", "telemetry", "tools", "websocket"];
-    if !crates.iter().any(|name| source.path.starts_with(&format!("node/{name}/"))) {
-        return;
-    }
+    let Some((name, _)) = source.path.strip_prefix("node/").and_then(|path| path.split_once("/src/")) else { return };
+    // `wire` was released under its own name.
+    let is_named =
+        name == "wire" || include_str!("../telemetry/src/targets.rs").contains(&format!("(\"twinfeed_{name}\","));
     let code = source.code();
-    let mut calls =
-        ["trace!(", "debug!(", "info!(", "warn!(", "error!("].iter().flat_map(|name| code.split(name).skip(1));
-    if calls.any(|arguments| !arguments.trim_start().starts_with("target:")) {
-        found.push(format!(
-            "{}: a log line needs `target: LOG_TARGET`, its module's path in `twinfeed_node`",
-            source.path
-        ));
+    if !is_named && ["trace!(", "debug!(", "info!(", "warn!(", "error!("].iter().any(|call| code.contains(call)) {
+        found.push(format!("{}: a crate that logs needs a row in node/telemetry/src/targets.rs", source.path));
     }
 }
 
@@ -510,7 +505,7 @@ fn each_rule_catches_its_seeded_violation() {
         ("node/src/api/page/a.rs", "//! x\nuse tonic::Code;\n", "not its gRPC adapter"),
         ("node/src/api/guard.rs", "//! x\nuse twinfeed_proto::admin::Role;\n", "only the gRPC adapter"),
         ("node/src/worker/a.rs", "fn f() {}\n", "starts without"),
-        ("node/cluster/src/raft/a.rs", "//! x\nfn f() { warn!(\"late\"); }\n", "needs `target: LOG_TARGET`"),
+        ("node/jdbc/src/a.rs", "//! x\nfn f() { warn!(\"late\"); }\n", "a crate that logs needs"),
         ("ctl/src/utils.rs", "//! x\n", "named after"),
         ("ctl/src/a.rs", &format!("//! x\n{}", "const A: u8 = 1;\n".repeat(FILE_LINES_MAX)), "lines before its tests"),
         ("ctl/src/a.rs", &long, "`long` has 102 lines"),

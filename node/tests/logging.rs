@@ -52,7 +52,7 @@ impl Captured {
 async fn a_trace_filter_never_prints_the_authorization_header() {
     let log = Captured::default();
     let filter = "trace,tungstenite=trace,tokio_tungstenite=trace";
-    logging::init_with(filter, Format::Json, log.clone(), false).expect("the only log of this process");
+    let levels = logging::init_with(filter, Format::Json, log.clone(), false).expect("the only log of this process");
 
     handshake().await;
     tracing::trace!(target: "tungstenite::handshake", "capped");
@@ -70,6 +70,10 @@ async fn a_trace_filter_never_prints_the_authorization_header() {
     let panic = find("event", "panic").expect("a panic is logged");
     assert_eq!((panic["level"].as_str(), panic["err"].as_str()), (Some("ERROR"), Some("on purpose")));
     assert_eq!(find("event", "task.ended").expect("the supervisor logs it")["outcome"], "panic");
+    assert_eq!(find("event", "task.ended").unwrap()["target"], "twinfeed_node::supervise");
+    levels.set("twinfeed_node::feed", tracing::level_filters::LevelFilter::WARN, 0);
+    tracing::info!(target: "twinfeed_websocket::session", "silenced");
+    assert!(!log.text().contains("silenced"), "a level that is set at run time reaches the other crates");
     assert!(logging::init_with("info", Format::Text, log, false).is_err(), "one log per process");
 }
 

@@ -15,8 +15,6 @@ use tracing::warn;
 use super::grant::{TokenError, TokenFailure, TokenRequest};
 use crate::SecretAccess;
 
-/// Users filter logs by the path under which the daemon exports the client.
-const LOG_TARGET: &str = "twinfeed_node::feed::token";
 /// Maximum number of credentials whose tokens are cached. A node normally has a few.
 const CACHED_MAX: usize = 1024;
 /// Upper bound on a token's lifetime, so that adding it to an `Instant` cannot overflow.
@@ -130,7 +128,7 @@ impl Tokens {
             },
         };
         let Some(unexpired) = slot.cached(Token::is_unexpired) else { return Err(why) };
-        warn!(target: LOG_TARGET, why = why.to_string(), "cannot renew a token; using it until it expires");
+        warn!(why = why.to_string(), "cannot renew a token; using it until it expires");
         Ok(unexpired)
     }
 

@@ -29,8 +29,6 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-const LOG_TARGET: &str = "twinfeed_node::supervise";
-
 /// The error of a job: any error type, so that `?` works inside jobs.
 pub type JobError = Box<dyn Error + Send + Sync>;
 
@@ -529,10 +527,10 @@ fn log_end(ended: &Ended, asked: bool) {
     let outcome = ended.outcome.as_str();
     match &ended.outcome {
         Outcome::Exit | Outcome::Aborted => {
-            tracing::debug!(target: LOG_TARGET, event = "task.ended", kind, name, outcome, asked, "task ended");
+            tracing::debug!(event = "task.ended", kind, name, outcome, asked, "task ended");
         }
         Outcome::Error(why) | Outcome::Panic(why) => {
-            tracing::error!(target: LOG_TARGET, event = "task.ended", kind, name, outcome, asked, err = why, "task failed");
+            tracing::error!(event = "task.ended", kind, name, outcome, asked, err = why, "task failed");
         }
     }
 }

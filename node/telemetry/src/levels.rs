@@ -9,6 +9,8 @@ use std::{
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::{EnvFilter, Registry, reload::Handle};
 
+use super::targets::translate_filter;
+
 /// The logger for every target that has no level of its own.
 const ROOT: &str = "root";
 /// The loggers that can be set, each including its descendants. The Kafka client's own log has a separate name.
@@ -79,7 +81,7 @@ impl Levels {
         let meant: Vec<&'static str> = LOGGERS.into_iter().filter(is_meant).collect();
         let mut changed = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
         changed.extend(meant.iter().map(|logger| (*logger, LevelChange { level, at_ms: now_ms })));
-        let filter = EnvFilter::builder().parse_lossy(directives(&self.configured, &changed));
+        let filter = EnvFilter::builder().parse_lossy(translate_filter(&directives(&self.configured, &changed)));
         // Fails only if the subscriber is gone, and then nothing is logged anyway.
         let _ = self.filter.reload(filter);
         meant

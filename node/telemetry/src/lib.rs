@@ -23,6 +23,7 @@ pub mod otlp;
 mod process;
 pub mod repeats;
 pub mod summary;
+mod targets;
 mod tasks;
 pub mod traces;
 

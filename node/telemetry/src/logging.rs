@@ -24,9 +24,8 @@ use super::{
     escaping::{EscapedFields, EscapedJson},
     levels::Levels,
     repeats,
+    targets::{PublicTarget, translate_filter},
 };
-
-const LOG_TARGET: &str = "twinfeed_node::telemetry::logging";
 
 /// Targets that stay quiet whatever the filter says: at TRACE tungstenite prints the upgrade request with its
 /// Authorization header (tungstenite 0.30, handshake/client.rs).
@@ -103,7 +102,9 @@ pub fn check_filter(filter: &str) -> Result<(), Error> {
 }
 
 pub(super) fn parse(filter: &str) -> Result<EnvFilter, Error> {
-    EnvFilter::builder().parse(filter).map_err(|source| Error::Filter { filter: filter.to_owned(), source })
+    EnvFilter::builder()
+        .parse(translate_filter(filter))
+        .map_err(|source| Error::Filter { filter: filter.to_owned(), source })
 }
 
 pub(super) fn layer<S, W>(format: Format, writer: W, ansi: bool) -> Box<dyn Layer<S> + Send + Sync>
@@ -115,10 +116,16 @@ where
         .with_writer(MakeWriterExt::with_filter(writer, repeats::passes))
         .with_ansi(ansi);
     match format {
-        Format::Text => lines.fmt_fields(EscapedFields).boxed(),
-        Format::Json | Format::Auto => {
-            lines.json().flatten_event(true).with_current_span(false).map_event_format(EscapedJson).boxed()
-        }
+        Format::Text => lines
+            .fmt_fields(EscapedFields)
+            .map_event_format(|text| PublicTarget { format: text.with_ansi(ansi), prefix: "" })
+            .boxed(),
+        Format::Json | Format::Auto => lines
+            .json()
+            .flatten_event(true)
+            .with_current_span(false)
+            .map_event_format(|json| PublicTarget { format: EscapedJson(json), prefix: r#""target":""# })
+            .boxed(),
     }
 }
 
@@ -131,9 +138,9 @@ fn log_panic(info: &PanicHookInfo<'_>) {
     let message = text.unwrap_or("no text");
     let backtrace = Backtrace::capture();
     if backtrace.status() == BacktraceStatus::Captured {
-        tracing::error!(target: LOG_TARGET, event = "panic", thread, at, err = message, %backtrace, "panic");
+        tracing::error!(event = "panic", thread, at, err = message, %backtrace, "panic");
     } else {
-        tracing::error!(target: LOG_TARGET, event = "panic", thread, at, err = message, "panic");
+        tracing::error!(event = "panic", thread, at, err = message, "panic");
     }
     // The logger may be what panicked, or may filter the line, so also print it plainly. A closed stderr must not panic again.
     let _ = writeln!(io::stderr(), "panic in thread `{thread}` at {at}: {message}");

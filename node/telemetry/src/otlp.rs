@@ -23,8 +23,6 @@ use twinfeed_wire::{Credentials, Dialer, ExpectedPeer, Protection, TlsFiles};
 
 use super::traces;
 
-const LOG_TARGET: &str = "twinfeed_node::telemetry::otlp";
-
 const SERVICE: &str = "twinfeed";
 /// Maximum delay that a hanging collector may add to shutdown. A healthy one needs milliseconds.
 const FLUSH_MAX: Duration = Duration::from_secs(2);
@@ -85,7 +83,7 @@ impl Export {
 impl Drop for Export {
     fn drop(&mut self) {
         if let Err(error) = self.0.shutdown_with_timeout(FLUSH_MAX) {
-            tracing::warn!(target: LOG_TARGET, %error, "traces.not_flushed");
+            tracing::warn!(%error, "traces.not_flushed");
         }
     }
 }
@@ -106,8 +104,8 @@ impl SpanExporter for Sender {
         }
         let sent = self.otlp.export(batch).await;
         match (&sent, self.is_failing.swap(sent.is_err(), Ordering::Relaxed)) {
-            (Err(error), false) => tracing::warn!(target: LOG_TARGET, %error, "traces.not_sent"),
-            (Ok(()), true) => tracing::info!(target: LOG_TARGET, "traces.sent_again"),
+            (Err(error), false) => tracing::warn!(%error, "traces.not_sent"),
+            (Ok(()), true) => tracing::info!("traces.sent_again"),
             _ => {}
         }
         sent

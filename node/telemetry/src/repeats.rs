@@ -12,7 +12,7 @@ use std::{
 
 use tracing::{Level, Metadata, callsite::Identifier};
 
-const LOG_TARGET: &str = "twinfeed_node::telemetry::repeats";
+use super::targets::public_name;
 
 /// Maximum lines per call site and period: enough for every writer of a node to log the same line a few times.
 const LINES_MAX: u32 = 100;
@@ -36,7 +36,7 @@ pub(super) fn passes(line: &Metadata<'_>) -> bool {
     }
     let mut sites = call_sites();
     let now = Instant::now();
-    let first = || CallSiteQuota { target: line.target().to_owned(), since: now, lines: 0, left_out: 0 };
+    let first = || CallSiteQuota { target: public_name(line.target()).into_owned(), since: now, lines: 0, left_out: 0 };
     let site = sites.entry(line.callsite()).or_insert_with(first);
     if now - site.since >= PERIOD {
         site.since = now;
@@ -59,7 +59,7 @@ fn log_suppressed() {
     let left_out: Vec<_> =
         call_sites().values_mut().map(|site| (site.target.clone(), std::mem::take(&mut site.left_out))).collect();
     for (of, lines) in left_out.into_iter().filter(|(_, lines)| *lines > 0) {
-        tracing::warn!(target: LOG_TARGET, event = "log.repeats", of, lines, "{lines} further lines from {of} were suppressed");
+        tracing::warn!(event = "log.repeats", of, lines, "{lines} further lines from {of} were suppressed");
     }
 }
 

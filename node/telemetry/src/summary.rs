@@ -17,8 +17,6 @@ use twinfeed_writer::{
 
 use super::{facts::Risks, metrics::Metrics};
 
-const LOG_TARGET: &str = "twinfeed_node::telemetry::summary";
-
 /// Maximum number of streams that get their own line.
 const STREAMS_MAX: usize = 10;
 /// A longer wait for Kafka is a stall: a commit normally takes milliseconds.
@@ -175,7 +173,7 @@ fn log(summary: &StreamSummary) {
     let role = if report.role == Role::Owner { "owner" } else { "standby" };
     let waiting = report.unacked_records + report.retained_frames;
     let buffer_percent = 100 * report.tally.held_bytes / report.tally.held_bytes_max.max(1);
-    tracing::info!(target: LOG_TARGET,
+    tracing::info!(
         event = "stream.summary",
         connector,
         role,
@@ -204,7 +202,7 @@ fn log_all(summaries: &[StreamSummary]) {
         }
         Some(_) => "all streams are healthy".to_owned(),
     };
-    tracing::info!(target: LOG_TARGET,
+    tracing::info!(
         event = "node.summary",
         streams,
         owned,

@@ -21,8 +21,6 @@ use twinfeed_runtime::{
 };
 use twinfeed_writer::marks::Mark;
 
-/// Users filter logs by the path under which the daemon exports the client.
-const LOG_TARGET: &str = "twinfeed_node::feed::outlet";
 /// Maximum number of frames in one event.
 pub(super) const BATCH_FRAMES_MAX: usize = 256;
 /// Shortest wait for the host's rate limit that is shown in the status.
@@ -196,7 +194,7 @@ impl SessionOutput {
             return;
         }
         if !warning.is_empty() {
-            warn!(target: LOG_TARGET, url = %self.url, reason = warning, "the subscription has a warning");
+            warn!(url = %self.url, reason = warning, "the subscription has a warning");
         }
         self.shown.send_modify(|shown| shown.warning = warning);
         self.update_last_error();
@@ -218,12 +216,12 @@ impl SessionOutput {
     pub(super) fn report_side_task(&self, result: Result<(), String>) {
         let Err(reason) = result else { return self.clear(Problem::SideTask) };
         if self.show(Problem::SideTask, &format!("{reason}; retrying while the connection stays open")) {
-            warn!(target: LOG_TARGET, url = %self.url, reason, "retrying beside the open connection");
+            warn!(url = %self.url, reason, "retrying beside the open connection");
         }
     }
 
     pub(super) async fn opened(&self, subscription: u64, took: Duration) -> bool {
-        info!(target: LOG_TARGET, url = %self.url, subscription, "subscribed");
+        info!(url = %self.url, subscription, "subscribed");
         self.clear(Problem::DialWait);
         self.status.send_modify(|status| {
             status.connected = true;
@@ -234,7 +232,7 @@ impl SessionOutput {
     }
 
     pub(super) async fn closed(&self, subscription: u64, kind: EndKind, reason: String) -> bool {
-        warn!(target: LOG_TARGET, url = %self.url, subscription, reason, "subscription ended");
+        warn!(url = %self.url, subscription, reason, "subscription ended");
         self.shown.send_replace(ShownProblems { text: reason.clone(), ..ShownProblems::default() });
         self.status.send_modify(|status| {
             status.connected = false;
@@ -245,7 +243,7 @@ impl SessionOutput {
     }
 
     pub(super) async fn gave_up(&self, reason: String) {
-        warn!(target: LOG_TARGET, url = %self.url, reason, "gave up on the subscription");
+        warn!(url = %self.url, reason, "gave up on the subscription");
         self.status.send_modify(|status| status.gave_up = Some(reason.clone()));
         self.send(FeedEvent::GaveUp { reason }).await;
     }
@@ -253,7 +251,7 @@ impl SessionOutput {
     /// Reports that the next connection leaves out the cursor. The status still has the server's refusal.
     pub(super) fn report_refused_cursor(&self) {
         let refusal = self.shown.borrow().text.clone();
-        warn!(target: LOG_TARGET, url = %self.url, reason = refusal, "connecting without the cursor");
+        warn!(url = %self.url, reason = refusal, "connecting without the cursor");
         self.show(Problem::Connection, &format!("the cursor was left out after the server refused it: {refusal}"));
     }
 
@@ -264,7 +262,7 @@ impl SessionOutput {
              twinfeed.redundancy=single, or use a separate account in twinfeed.websocket.secondary.url",
             wait.as_secs()
         );
-        info!(target: LOG_TARGET, url = %self.url, reason, "reconnect delayed");
+        info!(url = %self.url, reason, "reconnect delayed");
         self.show(Problem::DialWait, &reason);
     }
 
@@ -273,7 +271,7 @@ impl SessionOutput {
         if wait >= WAIT_SHOWN {
             let reason =
                 format!("waiting {} s to dial {host}: it sent Retry-After, or many dials are queued", wait.as_secs());
-            debug!(target: LOG_TARGET, url = %self.url, reason, "dial delayed");
+            debug!(url = %self.url, reason, "dial delayed");
             self.show(Problem::DialWait, &reason);
         }
     }

@@ -37,8 +37,6 @@ use super::{
     renewal,
 };
 
-/// Users filter logs by the path under which the daemon exports the client.
-const LOG_TARGET: &str = "twinfeed_node::feed::session";
 /// Bytes that may queue between socket and writer, unless one message may be larger. About a second of a busy feed.
 const INBOX_BYTES: usize = 1024 * 1024;
 /// After this many refusals in a row, the next attempt leaves the cursor out. That gives up the replay, so one is too few.
@@ -407,10 +405,10 @@ impl Session {
         let attempt = backoff.attempts();
         let retry_in_ms = milliseconds(wait);
         if attempt <= 1 {
-            warn!(target: LOG_TARGET, url = %self.subscription.url.public, attempt, retry_in_ms, reason, "cannot subscribe");
+            warn!(url = %self.subscription.url.public, attempt, retry_in_ms, reason, "cannot subscribe");
         } else {
             // Status, metrics and events report repeated failures; a warning per attempt would flood the log.
-            debug!(target: LOG_TARGET, url = %self.subscription.url.public, attempt, retry_in_ms, reason, "cannot subscribe");
+            debug!(url = %self.subscription.url.public, attempt, retry_in_ms, reason, "cannot subscribe");
         }
         self.outlet.show(Problem::Connection, &reason);
         let next = self.next(error, backoff, wait);

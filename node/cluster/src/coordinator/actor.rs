@@ -42,8 +42,6 @@ use crate::{
     raft::{ProbeResult, RaftHandle},
 };
 
-const LOG_TARGET: &str = "twinfeed_node::coordinator::actor";
-
 /// A node without news reports this many times within `cluster.dead_after`.
 const REPORTS_PER_SILENCE: u64 = 6;
 /// Timeout for a probe.
@@ -402,7 +400,7 @@ impl Coordinator {
             }
             HandoverStep::Wait => {}
             HandoverStep::Abandon => {
-                tracing::info!(target: LOG_TARGET, writer = %facts.id, "coordinator.move_postponed");
+                tracing::info!(writer = %facts.id, "coordinator.move_postponed");
                 self.balance.postpone(&facts.id, now_ms);
             }
         }
@@ -439,12 +437,12 @@ impl Coordinator {
         let proposal = Proposal { request_id: String::new(), asked: 0, proposed_at_ms: wall_ms(), command };
         match self.raft.propose_as_leader(proposal).await {
             Ok(Outcome::Done { revision }) => {
-                tracing::info!(target: LOG_TARGET, revision, command = %text, "coordinator.assigned");
+                tracing::info!(revision, command = %text, "coordinator.assigned");
                 return true;
             }
             // Another change came first; the next round sees it.
-            Ok(outcome) => tracing::debug!(target: LOG_TARGET, ?outcome, command = %text, "coordinator.refused"),
-            Err(error) => tracing::warn!(target: LOG_TARGET, %error, command = %text, "coordinator.unproposed"),
+            Ok(outcome) => tracing::debug!(?outcome, command = %text, "coordinator.refused"),
+            Err(error) => tracing::warn!(%error, command = %text, "coordinator.unproposed"),
         }
         false
     }

@@ -33,8 +33,6 @@ use crate::{
     raft::{RaftHandle, RaftStatus},
 };
 
-const LOG_TARGET: &str = "twinfeed_node::coordinator::client";
-
 /// Interval at which the reports of streams and tasks are checked for changes.
 const REPORT_EVERY: Duration = Duration::from_millis(100);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -76,7 +74,7 @@ pub async fn keep_present_with_tasks(mut local: PresenceClient, tasks: watch::Re
         // The reports stay, for the coordinator of a new leader, but they are no longer current.
         local.view.send_modify(|view| view.leader = NO_LEADER);
         if let Err(error) = ended {
-            tracing::debug!(target: LOG_TARGET, leader, %address, %error, "presence.ended");
+            tracing::debug!(leader, %address, %error, "presence.ended");
             if leader != local.raft.node_id() {
                 local.raft.replace_leader(leader, &address).await;
             }

@@ -16,8 +16,6 @@ use twinfeed_model::{
 
 use crate::control::{self, State};
 
-const LOG_TARGET: &str = "twinfeed_node::coordinator::leave";
-
 /// Timeout for the whole departure. Writers that have not moved by then are taken over once the node is gone.
 const LEAVE_MAX: Duration = Duration::from_secs(10);
 /// Timeout for new owners to deliver. Waiting longer would not help one that cannot reach Kafka.
@@ -44,7 +42,7 @@ impl Leaving {
             || state.borrow().running_tasks().any(|it| it.node() == Some(me) && it.set.node.is_none());
         let moved = self.view.wait_for(|view| is_last_node_up(view, me) || (is_idle(view, me) && !has_movable_task()));
         if timeout_at(deadline, moved).await.is_err() {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 "node.left_with_writers: writers did not move in time and are taken over once this node is gone"
             );
             return;
@@ -53,7 +51,7 @@ impl Leaving {
             is_last_node_up(view, me) || owned.iter().all(|writer| is_settled(view, &state.borrow(), me, writer))
         });
         if timeout_at(deadline.min(Instant::now() + DELIVERED_WITHIN), delivered).await.is_err() {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 "node.left_early: not every new owner is delivering yet; check the status of the connectors"
             );
         }

@@ -37,8 +37,6 @@ use crate::{
     raft::{RaftHandle, RaftStatus},
 };
 
-const LOG_TARGET: &str = "twinfeed_node::coordinator::server";
-
 /// Interval between the leader's messages to a node, apart from those for events. Of those without news, this many in a
 /// row are left out. A node reconnects after 1.5 s without a message.
 const BULLETIN_EVERY: Duration = Duration::from_millis(200);
@@ -100,7 +98,7 @@ impl PresenceService for PresenceServer {
             tokio::select! {
                 () = session.announce(&out, through) => {}
                 ended = session.listen(inbound, known) => if let Err(status) = ended {
-                    tracing::warn!(target: LOG_TARGET, node, error = %describe_end(&name, &status), "presence.refused");
+                    tracing::warn!(node, error = %describe_end(&name, &status), "presence.refused");
                     // A node that has disconnected needs no answer.
                     let _ = out.send(Err(status)).await;
                 }
@@ -240,7 +238,7 @@ async fn send(out: &mpsc::Sender<Result<PresenceView, Status>>, update: &LeaderU
     let body = match serde_json::to_vec(update) {
         Ok(body) => body,
         Err(error) => {
-            tracing::error!(target: LOG_TARGET, %error, "presence.unwritable");
+            tracing::error!(%error, "presence.unwritable");
             return false;
         }
     };

@@ -21,8 +21,6 @@ use super::{
     store::{EvictedEvents, LOSSES_BYTES_MAX},
 };
 
-const LOG_TARGET: &str = "twinfeed_node::events::journal";
-
 const FILE: &str = "events.jsonl";
 /// The size at which the file is rewritten. JSON is larger than the log's own byte count, and the further margin avoids
 /// a rewrite for every event.
@@ -63,12 +61,12 @@ pub fn open(data_dir: &Path, me: NodeId, now_ms: u64) -> (EventLog, Journal) {
         Err(error) => {
             // Move the file aside instead of overwriting it: an operator may still be able to read it.
             let aside = fs::rename(&path, path.with_extension("unreadable"));
-            tracing::error!(target: LOG_TARGET, path = %path.display(), %error, put_aside = aside.is_ok(), "events.unreadable");
+            tracing::error!(path = %path.display(), %error, put_aside = aside.is_ok(), "events.unreadable");
             read.damaged = 1;
         }
     }
     if read.damaged > 0 {
-        tracing::error!(target: LOG_TARGET, path = %path.display(), lines = read.damaged, "events.damaged");
+        tracing::error!(path = %path.display(), lines = read.damaged, "events.damaged");
         read.forgotten.losses += read.damaged;
     }
     // Using the clock keeps incarnation numbers increasing even if the file was deleted.
@@ -130,7 +128,7 @@ impl JournalFile {
             }
         };
         if let Err(error) = &outcome {
-            tracing::error!(target: LOG_TARGET, path = %self.path.display(), %error, "events.unwritten: a restart would lose these events");
+            tracing::error!(path = %self.path.display(), %error, "events.unwritten: a restart would lose these events");
         }
         // After a failure the file may end in a partial line.
         if outcome.is_err() || self.bytes > FILE_BYTES_MAX {

@@ -14,8 +14,6 @@ use twinfeed_model::ids::NodeId;
 
 use super::{handle::RaftHandle, peers::ProbeResult};
 
-const LOG_TARGET: &str = "twinfeed_node::raft::campaign";
-
 /// Timeout for the probe. If the leader is merely slow, the voters still honour its lease.
 const PROBE_MS_MAX: u64 = 200;
 /// Margin after the lease: another voter may have received the last heartbeat slightly later.
@@ -57,9 +55,9 @@ impl RaftHandle {
         if timeout_at(lease_from + wait, changed).await.is_err()
             && (probed == ProbeResult::Refused || self.member.poll_voters(self.member.lease()).await)
         {
-            tracing::info!(target: LOG_TARGET, leader, term, "raft.campaign: the leader is gone");
+            tracing::info!(leader, term, "raft.campaign: the leader is gone");
             if let Err(error) = self.member.raft.trigger().elect().await {
-                tracing::debug!(target: LOG_TARGET, %error, "raft has stopped");
+                tracing::debug!(%error, "raft has stopped");
             }
         }
     }

@@ -32,8 +32,6 @@ use super::{
     status::RaftStatus,
 };
 
-const LOG_TARGET: &str = "twinfeed_node::raft::driver";
-
 /// Timeout for one hello request, in milliseconds.
 const HELLO_TIMEOUT_MS: u64 = 1_000;
 /// Timeout for one attempt to join, including catching up, in milliseconds.
@@ -73,7 +71,7 @@ impl Driver {
         let end = self.take_part().await;
         // A superseded node must confirm no assignment from here on, and the process ends with Raft.
         if end.is_err() && self.member.raft.shutdown().await.is_err() {
-            tracing::debug!(target: LOG_TARGET, "raft has stopped already");
+            tracing::debug!("raft has stopped already");
         }
         end
     }
@@ -112,7 +110,7 @@ impl Driver {
                 Progress::Blocked(reason) => {
                     // Logged once per reason: a node may wait hours for an operator.
                     if reason != last_reason {
-                        tracing::warn!(target: LOG_TARGET, node = %self.member.options.name, "not in the cluster yet: {reason}");
+                        tracing::warn!(node = %self.member.options.name, "not in the cluster yet: {reason}");
                         last_reason = reason;
                     }
                     pause = BACKOFF.after(pause);
@@ -136,8 +134,7 @@ impl Driver {
             && self.member.state().has_only_ever_had_one_node()
             && !self.other_initial_members().is_empty();
         if is_ignored {
-            tracing::warn!(target: LOG_TARGET,
-                node = %self.member.options.name,
+            tracing::warn!(node = %self.member.options.name,
                 "`cluster.members` is ignored: {} already holds a cluster of only this node. Listed nodes without data \
                  will join it; to discard it and its connectors instead, stop this node and move that directory away",
                 self.member.options.data_dir.display()
@@ -242,7 +239,7 @@ impl Driver {
                 "two initial member addresses lead to the same node: correct the list".to_owned(),
             );
         }
-        tracing::info!(target: LOG_TARGET, cluster = %me.cluster_id, members = nodes.len(), "bootstrapping the cluster");
+        tracing::info!(cluster = %me.cluster_id, members = nodes.len(), "bootstrapping the cluster");
         if let Err(e) = member.raft.initialize(nodes).await {
             return Progress::Blocked(format!("raft was not initialised: {e}"));
         }
@@ -271,7 +268,7 @@ impl Driver {
             let request = Request::new(JoinRequest { cluster_id: cluster.0.clone(), node: node.clone() });
             match member.peers.join(&address, request, JOIN_TIMEOUT_MS).await {
                 Ok(joined) => {
-                    tracing::info!(target: LOG_TARGET, cluster = %joined.cluster_id, "joined the cluster");
+                    tracing::info!(cluster = %joined.cluster_id, "joined the cluster");
                     member.set_joining(None);
                     return Progress::Moved;
                 }
@@ -319,7 +316,7 @@ impl Driver {
         match self.handle.propose(proposal).await {
             Ok(outcome) => Some(outcome),
             Err(e) => {
-                tracing::debug!(target: LOG_TARGET, error = %e, "a proposal about this node failed and will be retried");
+                tracing::debug!(error = %e, "a proposal about this node failed and will be retried");
                 None
             }
         }

@@ -43,8 +43,6 @@ use super::{
 };
 use crate::control::{State, WriterMerge};
 
-const LOG_TARGET: &str = "twinfeed_node::raft::handle";
-
 /// Pause before the next attempt, in milliseconds: an election takes several hundred.
 const RETRY_PAUSE_MS: u64 = 50;
 /// Timeout for each step of a shutdown, in milliseconds.
@@ -307,13 +305,13 @@ impl RaftHandle {
         self.retire();
         let step = Duration::from_millis(SHUTDOWN_STEP_TIMEOUT_MS);
         if timeout(step, self.member.raft.shutdown()).await.is_err() {
-            tracing::warn!(target: LOG_TARGET, "raft did not stop within {SHUTDOWN_STEP_TIMEOUT_MS} ms");
+            tracing::warn!("raft did not stop within {SHUTDOWN_STEP_TIMEOUT_MS} ms");
         }
         let closed = self.closed.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(closed) = closed
             && timeout(step, closed).await.is_err()
         {
-            tracing::warn!(target: LOG_TARGET, "the raft log was not closed within {SHUTDOWN_STEP_TIMEOUT_MS} ms");
+            tracing::warn!("the raft log was not closed within {SHUTDOWN_STEP_TIMEOUT_MS} ms");
         }
         self.member.identity.release();
     }
@@ -349,7 +347,7 @@ impl RaftHandle {
             match attempt {
                 Ok(Attempt::Answer(LeaderResponse::NotLeader { leader })) => hint = leader,
                 Ok(Attempt::Answer(LeaderResponse::Unknown { why })) => {
-                    tracing::debug!(target: LOG_TARGET, why, "the leader could not answer");
+                    tracing::debug!(why, "the leader could not answer");
                     maybe_done = true;
                 }
                 Ok(Attempt::Answer(answer)) => return Ok(LeaderRequestResult::Answered(answer)),
@@ -379,7 +377,7 @@ impl RaftHandle {
         match self.member.peers.forward((*id, address), request, request.attempt_timeout_ms()).await {
             Ok(answer) => Attempt::Answer(answer),
             Err(status) => {
-                tracing::debug!(target: LOG_TARGET, node = id, error = status.message(), "a request to the leader failed");
+                tracing::debug!(node = id, error = status.message(), "a request to the leader failed");
                 Attempt::Failed { never_sent: never_sent(&status) }
             }
         }

@@ -27,8 +27,6 @@ use super::{
 };
 use crate::control::check_member;
 
-const LOG_TARGET: &str = "twinfeed_node::raft::leader";
-
 /// Timeout for one attempt at the leader, in milliseconds. openraft 0.9 may never answer a write after losing
 /// leadership; the caller then retries, which the request id makes safe.
 const ATTEMPT_TIMEOUT_MS: u64 = 2_000;
@@ -166,7 +164,7 @@ impl Member {
             _ => return Err(Status::unavailable("this node is not the leader")),
         }
         if let Err(why) = check_member(self.state().cluster_version(), &joiner.node) {
-            tracing::warn!(target: LOG_TARGET, %why, "a node was refused membership");
+            tracing::warn!(%why, "a node was refused membership");
             return Err(Status::failed_precondition(why));
         }
         self.check_name(&joiner.node).await?;
@@ -232,7 +230,7 @@ impl Member {
     pub(super) async fn finish_membership_change(&self) {
         let change = ChangeMembers::AddVoterIds(BTreeSet::new());
         if !matches!(attempt(CATCH_UP_TIMEOUT_MS, self.raft.change_membership(change, false)).await, Some(Ok(_))) {
-            tracing::debug!(target: LOG_TARGET, "the joint membership could not be left yet");
+            tracing::debug!("the joint membership could not be left yet");
         }
     }
 

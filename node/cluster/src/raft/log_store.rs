@@ -39,8 +39,6 @@ use super::{
     type_config::{Entry, LogId, StorageError, TypeConfig, Vote},
 };
 
-const LOG_TARGET: &str = "twinfeed_node::raft::log_store";
-
 /// Maximum number of writes queued for the log thread. openraft issues one at a time; the rest is slack.
 const WRITES_QUEUED_MAX: usize = 16;
 /// Maximum bytes of entries in one message to a follower, not counting the last entry. None of them is committed
@@ -307,7 +305,7 @@ impl Trees {
             return Ok(());
         }
         if let Err(e) = self.db_file.sync_data() {
-            tracing::error!(target: LOG_TARGET, error = %e, "fdatasync of the raft log failed: aborting, restart re-reads what is on disk");
+            tracing::error!(error = %e, "fdatasync of the raft log failed: aborting, restart re-reads what is on disk");
             std::process::abort();
         }
         Ok(())
@@ -365,7 +363,7 @@ fn write_loop(trees: Arc<Trees>, mut queue: mpsc::Receiver<Write>, dir: &Path) {
             failed = perform_group(&trees, &group).err();
             if let Some(why) = &failed {
                 // The effect of a partly written group is unknown, so no later write may build on it.
-                tracing::error!(target: LOG_TARGET, dir = %dir.display(), error = why, "raft log write failed: no further write is accepted");
+                tracing::error!(dir = %dir.display(), error = why, "raft log write failed: no further write is accepted");
             }
         }
         for write in group.drain(..) {

@@ -27,8 +27,6 @@ use super::{
 };
 use crate::control::State;
 
-const LOG_TARGET: &str = "twinfeed_node::raft::member";
-
 /// This node as a current or joining member.
 pub(super) struct Member {
     pub(super) raft: Raft,
@@ -137,9 +135,7 @@ impl Member {
         // Happens only if a node was downgraded while the version was raised: start, join and apply refuse all other cases.
         SUPPORTED_VERSIONS.check(envelope.version).map_err(|why| {
             static LOGGED: Once = Once::new();
-            LOGGED.call_once(
-                || tracing::error!(target: LOG_TARGET, "the cluster's messages are refused: this binary {why}"),
-            );
+            LOGGED.call_once(|| tracing::error!("the cluster's messages are refused: this binary {why}"));
             format!("node `{}` {why}", me.name)
         })
     }

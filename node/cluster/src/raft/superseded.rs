@@ -9,8 +9,6 @@ use twinfeed_model::{connector::NodeRecord, ids::ClusterId};
 
 use super::{error::Error, lineage, member::Member};
 
-const LOG_TARGET: &str = "twinfeed_node::raft::superseded";
-
 /// Timeout of one hello request, in milliseconds. A member that does not respond delays a start by this time.
 const HELLO_TIMEOUT_MS: u64 = 500;
 /// Pause between two hello requests. The members are asked in turn, so the load does not grow with the cluster.
@@ -61,13 +59,13 @@ impl Member {
     async fn ask_for_recovery(&self, node: &NodeRecord) -> Result<(), Error> {
         let Ok(hello) = self.peers.hello(&node.internal_address, HELLO_TIMEOUT_MS).await else { return Ok(()) };
         if hello.is_caller_removed && !self.is_removal_reported.swap(true, Ordering::Relaxed) {
-            tracing::error!(target: LOG_TARGET, told_by = hello.name, "raft.removed: this node takes no part, because {REMOVED}");
+            tracing::error!(told_by = hello.name, "raft.removed: this node takes no part, because {REMOVED}");
         }
         let theirs = ClusterId(hello.cluster_id);
         if !lineage::supersedes(&theirs, &self.me().cluster_id) {
             return Ok(());
         }
-        tracing::error!(target: LOG_TARGET, node = hello.name, address = node.internal_address, "raft.superseded");
+        tracing::error!(node = hello.name, address = node.internal_address, "raft.superseded");
         let identity = self.identity.clone();
         let stored = tokio::task::spawn_blocking(move || identity.mark_superseded(theirs)).await;
         stored.map_err(|e| Error::fatal(&e))??;

@@ -15,8 +15,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{error::Error, handle::RaftHandle, leader::LeaderRequest, member::Member};
 
-const LOG_TARGET: &str = "twinfeed_node::raft::transfer";
-
 /// Margin after the lease: the last heartbeat may have been in flight.
 const SLACK_MS: u64 = 40;
 /// An election takes two syncs and a round trip.
@@ -79,7 +77,7 @@ impl RaftHandle {
             let standing = async {
                 sleep(lease).await;
                 if let Err(error) = self.member.raft.trigger().elect().await {
-                    tracing::debug!(target: LOG_TARGET, %error, "raft has stopped");
+                    tracing::debug!(%error, "raft has stopped");
                 }
                 let mut metrics = self.member.raft.metrics();
                 let me = self.member.me().node_id;

@@ -12,8 +12,6 @@ use twinfeed_writer::Backoff;
 use super::{convert, links::RelayConnections};
 use crate::relay_session::{RelaySession, SessionOffer, Weigh, direction};
 
-const LOG_TARGET: &str = "twinfeed_node::relay::client";
-
 /// Backoff between attempts: short, because the stream is at risk until the session is established.
 const RETRY: Backoff = Backoff::from_millis(20, 500);
 
@@ -44,12 +42,12 @@ pub async fn keep_connected(target: RelayTarget, offers: mpsc::Sender<SessionOff
     loop {
         match session(&target, &offers).await {
             Ok(reason) => {
-                tracing::warn!(target: LOG_TARGET, writer = %target.writer, epoch = %target.epoch, owner = target.owner, reason, "relay.ended");
+                tracing::warn!(writer = %target.writer, epoch = %target.epoch, owner = target.owner, reason, "relay.ended");
                 lost(target.owner);
                 pause = RETRY.first();
             }
             Err(error) => {
-                tracing::debug!(target: LOG_TARGET, writer = %target.writer, epoch = %target.epoch, error = %cause::describe(&error), "relay.refused");
+                tracing::debug!(writer = %target.writer, epoch = %target.epoch, error = %cause::describe(&error), "relay.refused");
                 pause = RETRY.after(pause);
             }
         }

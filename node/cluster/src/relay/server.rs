@@ -26,8 +26,6 @@ use twinfeed_wire::ConnectionPeer;
 use super::convert;
 use crate::relay_session::{RelaySession, SessionOffer, StreamMessage, Weigh, direction};
 
-const LOG_TARGET: &str = "twinfeed_node::relay::server";
-
 /// Timeout for a session's opening message.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -136,7 +134,7 @@ impl RelayService for RelayServer {
                             reason
                         }
                     };
-                    tracing::warn!(target: LOG_TARGET, %writer, %epoch, standby = node, reason, "relay.ended");
+                    tracing::warn!(%writer, %epoch, standby = node, reason, "relay.ended");
                 }
             }
             Ok(())

@@ -21,8 +21,6 @@ use super::{
     source::Source,
 };
 
-const LOG_TARGET: &str = "twinfeed_node::aws::login";
-
 /// Maximum wait for the first token. A writer that starts without one reports a failed login, but a source that does
 /// not answer must not keep the node out of its cluster.
 const FIRST_TOKEN_MAX: Duration = Duration::from_secs(2);
@@ -88,7 +86,7 @@ async fn renew(options: Options, publish: watch::Sender<Result<Token, Error>>, n
         }
         let round = renewal.round(&options.region, wall_ms());
         if round.condition != Condition::Working {
-            tracing::warn!(target: LOG_TARGET, retry_ms = round.pause_ms, "{}", round.message);
+            tracing::warn!(retry_ms = round.pause_ms, "{}", round.message);
         }
         drop(publish.send_replace(round.token));
         if std::mem::replace(&mut reported, round.condition) != round.condition {

@@ -19,8 +19,6 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::{Bug, Point};
 
-const LOG_TARGET: &str = "twinfeed_node::faults::armed";
-
 const DIRECTORY_VARIABLE: &str = "TWINFEED_FAULTS_DIR";
 const BUG_VARIABLE: &str = "TWINFEED_SEEDED_BUG";
 /// Interval at which a waiting point checks whether its `.hit` file has been removed.
@@ -179,7 +177,7 @@ impl Faults {
             "stop" => FaultAction::Stop,
             "pause" => FaultAction::Pause,
             other => {
-                tracing::error!(target: LOG_TARGET, point = name, order = other, "unknown fault; expected kill, stop or pause");
+                tracing::error!(point = name, order = other, "unknown fault; expected kill, stop or pause");
                 return None;
             }
         };

@@ -28,8 +28,6 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use self::client::RegistryClient;
 
-const LOG_TARGET: &str = "twinfeed_node::registry";
-
 /// The delay before another attempt doubles up to the maximum. A longer `Retry-After` takes precedence.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
@@ -189,7 +187,7 @@ impl Shared {
         let not_stored =
             |error| SchemaError::Unavailable(format!("cannot store schema {} in the cluster: {error}", fetched.id));
         if let Outcome::Refused { why } = raft.propose(proposal).await.map_err(not_stored)? {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 connector = name,
                 id = fetched.id,
                 why,

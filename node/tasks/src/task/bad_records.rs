@@ -10,8 +10,6 @@ use twinfeed_transform::{Cause, Encoded, Failure};
 
 use super::status::Counts;
 
-const LOG_TARGET: &str = "twinfeed_node::task::bad_records";
-
 /// Returns the fault of a record. A missing schema is none: the task waits for it.
 pub(super) fn record_fault(failure: Failure) -> Result<Fault, TaskError> {
     match failure.cause() {
@@ -86,7 +84,7 @@ impl BadRecords {
         counts.skipped += 1;
         counts.first_fault.get_or_insert_with(|| self.describe(fault, origin));
         if self.policy.logs_each {
-            tracing::warn!(target: LOG_TARGET, task = %self.task, error = self.describe(fault, origin), "task.bad_record");
+            tracing::warn!(task = %self.task, error = self.describe(fault, origin), "task.bad_record");
         }
         let topic = self.policy.dead_letter_topic.as_deref()?.into();
         counts.dead_letters += 1;

@@ -31,8 +31,6 @@ use super::{
 };
 use crate::pattern::Pattern;
 
-const LOG_TARGET: &str = "twinfeed_node::tools::feed::server";
-
 /// Timeout for reading a request.
 pub(super) const REQUEST_MAX: Duration = Duration::from_secs(5);
 
@@ -117,7 +115,7 @@ impl FeedServer {
                 let shared = Arc::clone(&accepted);
                 spawner_of_connections.spawn(JobKind::Tool, "feed-connection", |_| async move {
                     if let Err(error) = shared.serve(stream).await {
-                        debug!(target: LOG_TARGET, %error, "connection to the feed ended");
+                        debug!(%error, "connection to the feed ended");
                     }
                     Ok(())
                 });

@@ -28,8 +28,6 @@ use super::{
     pattern::{Pattern, PatternArgs, PatternError},
 };
 
-const LOG_TARGET: &str = "twinfeed_node::tools::verify";
-
 /// Interval between ledger polls.
 const LEDGER_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout of one wait for a record.
@@ -236,7 +234,7 @@ async fn watch_ledger(url: Option<&str>, sent_messages: &watch::Sender<SentMessa
                 sent_messages.send_replace(SentMessages::from(&ledger));
             }
             Err(error) => {
-                tracing::debug!(target: LOG_TARGET, %error, "cannot refresh the ledger; keeping the previous one")
+                tracing::debug!(%error, "cannot refresh the ledger; keeping the previous one")
             }
         }
     }

@@ -19,8 +19,6 @@ use twinfeed_kafka::kafka::record::{HEADER_KEY, Stamp};
 
 use super::{Error, order::Provenance};
 
-const LOG_TARGET: &str = "twinfeed_node::tools::verify::topic";
-
 /// Time without events after which the consumer is checked: it may have lost its brokers, or may just be idle.
 const BROKER_CHECK_AFTER: Duration = Duration::from_secs(5);
 /// Timeout of one metadata request.
@@ -126,7 +124,7 @@ impl TopicReader {
                 self.assign()
             });
             if let Err(error) = renewed {
-                tracing::debug!(target: LOG_TARGET, %error, "cannot create a new consumer");
+                tracing::debug!(%error, "cannot create a new consumer");
             }
         }
         self.last_event_at = Instant::now();
@@ -147,7 +145,7 @@ impl TopicReader {
                 None
             }
             Err(error) => {
-                tracing::debug!(target: LOG_TARGET, %error, "waiting for the broker");
+                tracing::debug!(%error, "waiting for the broker");
                 None
             }
         }

@@ -32,8 +32,6 @@ use crate::kafka::{
     tokens::Tokens,
 };
 
-const LOG_TARGET: &str = "twinfeed_node::kafka::metadata::client";
-
 /// With more topics than this, all of the cluster's are fetched at once. librdkafka can request only one topic, or all.
 const TOPICS_BY_NAME_MAX: usize = 8;
 const EVENTS_PER_DRAIN_MAX: usize = 32;
@@ -144,7 +142,7 @@ impl MetadataClient {
     fn replace(&self, stale: MetadataConsumer) -> Result<(), Error> {
         let mut present = self.consumer.lock().unwrap_or_else(PoisonError::into_inner);
         if Arc::ptr_eq(&present.consumer, &stale.consumer) {
-            tracing::debug!(target: LOG_TARGET, bootstrap = self.bootstrap, "replacing a client that finds no broker");
+            tracing::debug!(bootstrap = self.bootstrap, "replacing a client that finds no broker");
             let consumer = create_client(&self.config, self.tokens.as_ref())?;
             *present = MetadataConsumer { consumer, staleness: Arc::new(stale.staleness.fresh()) };
         }

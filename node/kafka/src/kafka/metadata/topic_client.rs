@@ -31,8 +31,6 @@ use crate::{
     records::Target,
 };
 
-const LOG_TARGET: &str = "twinfeed_node::kafka::metadata::topic_client";
-
 /// Timeout for fetching topic configurations during producer initialisation. Without the ACL, the limits stay unknown.
 const RULES_MS_MAX: u64 = 2_000;
 /// Minimum age at which a client is replaced after a failure. Replacement is needed because librdkafka reports the same
@@ -167,7 +165,7 @@ impl TopicClient {
         let response = match response {
             Ok(Ok(response)) => response,
             failed => {
-                tracing::debug!(target: LOG_TARGET, ?topics, error = ?failed.err(), "cannot read topic configurations");
+                tracing::debug!(?topics, error = ?failed.err(), "cannot read topic configurations");
                 return None;
             }
         };

@@ -50,8 +50,6 @@ use crate::{
     records::{ConversionConfig, Target},
 };
 
-const LOG_TARGET: &str = "twinfeed_node::kafka::producer::client";
-
 /// Bounds how long a finished client lingers. rdkafka waits in whole milliseconds and spins for the remainder; the
 /// extra 100 µs make the last wait end after the deadline, so that an idle client uses no CPU.
 const POLL_SLICE: Duration = Duration::from_micros(250_100);
@@ -259,7 +257,7 @@ impl ProducerClient {
             if !open.map_err(|error| self.open_check_failed(batches, error))? {
                 return self.commit(delivered, commit_within);
             }
-            tracing::warn!(target: LOG_TARGET, spans = ?delivered.touched, "producer.cleared");
+            tracing::warn!(spans = ?delivered.touched, "producer.cleared");
             self.transaction().abort(commit_within)?;
         }
         let delivered = self.deliver(batches, ledger_fields)?;
@@ -412,7 +410,7 @@ impl ProducerClient {
         self.usual.markers = answered.elapsed();
         let PhaseDurations { reports, commit, markers } = self.usual;
         let produce = committing - began;
-        tracing::trace!(target: LOG_TARGET, partitions = touched.len(), ?produce, ?reports, ?commit, ?markers, "producer.committed");
+        tracing::trace!(partitions = touched.len(), ?produce, ?reports, ?commit, ?markers, "producer.committed");
         let truncated = touched.into_iter().filter_map(|(partition, span)| {
             let lost = self.clean.insert(partition.clone(), span.end)? - span.start;
             (lost > 0).then_some((partition, lost))
@@ -445,7 +443,7 @@ impl ProducerClient {
         if open.is_empty() {
             return Ok(());
         }
-        tracing::warn!(target: LOG_TARGET, ?open, "producer.cleared");
+        tracing::warn!(?open, "producer.cleared");
         self.producer.begin_transaction().map_err(|e| error::before_commit(&e))?;
         self.producer.context().expect(open.iter().map(|_| 1));
         for (position, (KafkaPartition { topic, number }, _)) in open.iter().enumerate() {

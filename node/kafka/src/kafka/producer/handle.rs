@@ -38,8 +38,6 @@ use crate::{
     records::Target,
 };
 
-const LOG_TARGET: &str = "twinfeed_node::kafka::producer::handle";
-
 /// First timeout for `init_transactions`. Two round trips and a commit to the coordinator's log take 4 ms. If the
 /// predecessor left a transaction *open*, the call does not return before librdkafka's fixed 500 ms timer. See `open`.
 const QUICK_INIT_MS: u64 = 12;
@@ -444,8 +442,7 @@ fn stay_warm(
                 };
                 let partitions = lookup.partitions;
                 let connected = prepared.connect(factory, &partitions, leaders, within);
-                let connected = connected
-                    .inspect_err(|error| tracing::debug!(target: LOG_TARGET, %error, "producer is not warm yet"));
+                let connected = connected.inspect_err(|error| tracing::debug!(%error, "producer is not warm yet"));
                 response.store(connected.is_ok(), Ordering::Relaxed);
                 if connected.is_err() {
                     // A failure discards `known_brokers`, and with it the known leaders of the other partitions.
@@ -520,7 +517,7 @@ fn open(
             Ok(()) => {
                 let took = began.elapsed();
                 let writer = &factory.transactional_id;
-                tracing::info!(target: LOG_TARGET, %writer, objects, ?round_trip, ?took, "producer.opened");
+                tracing::info!(%writer, objects, ?round_trip, ?took, "producer.opened");
                 return Ok(client);
             }
             Err(Error::Unreachable { .. }) if (!last || client.staleness.is_stale()) && !left().is_zero() => {

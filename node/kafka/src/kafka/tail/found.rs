@@ -2,8 +2,6 @@
 
 use crate::records::Target;
 
-const LOG_TARGET: &str = "twinfeed_node::kafka::tail::found";
-
 /// A committed record of a requested stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TailRecord {
@@ -79,7 +77,7 @@ impl Tail {
             self.records.sort_by_key(|record| (record.epoch, record.sequence));
         }
         if self.other_cluster > 0 {
-            tracing::warn!(target: LOG_TARGET, topic = target.topic, records = self.other_cluster, "topic.other_cluster");
+            tracing::warn!(topic = target.topic, records = self.other_cluster, "topic.other_cluster");
         }
     }
 }

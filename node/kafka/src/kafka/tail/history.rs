@@ -28,8 +28,6 @@ use crate::{
     },
 };
 
-const LOG_TARGET: &str = "twinfeed_node::kafka::tail::history";
-
 /// Interval at which a read that waits for Kafka checks whether it has been cancelled.
 const POLL_SLICE: Duration = Duration::from_millis(100);
 
@@ -195,7 +193,7 @@ impl<'a> HistoryReader<'a> {
                             "READ",
                         ));
                     }
-                    _ => tracing::debug!(target: LOG_TARGET, %error, "reading a stream's history"),
+                    _ => tracing::debug!(%error, "reading a stream's history"),
                 },
             }
         }

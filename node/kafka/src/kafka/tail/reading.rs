@@ -35,8 +35,6 @@ use crate::{
     records::{Target, marks::CURSOR_HEADER},
 };
 
-const LOG_TARGET: &str = "twinfeed_node::kafka::tail::reading";
-
 /// Pause between checks whether other streams' transactions in a partition have ended; it doubles.
 const SETTLE_PAUSE_MIN: Duration = Duration::from_millis(1);
 const SETTLE_PAUSE_MAX: Duration = Duration::from_millis(20);
@@ -146,7 +144,7 @@ impl<'a> PartitionReader<'a> {
         for ((partition, leader), end) in led.into_iter().zip(leaders).zip(ends) {
             match end {
                 Ok(_) => drop(broker_partitions.entry(leader).or_insert(partition)),
-                Err(error) => tracing::debug!(target: LOG_TARGET, %error, "reader"),
+                Err(error) => tracing::debug!(%error, "reader"),
             }
         }
         Ok(broker_partitions.into_values().collect())
@@ -441,7 +439,7 @@ impl<'a> PartitionReader<'a> {
                         let what = format!("to read topic {}", section.partition.topic);
                         section.failed = Some(refusal(what, code, reason(&error), "READ"));
                     }
-                    _ => tracing::debug!(target: LOG_TARGET, %error, "reading the tail"),
+                    _ => tracing::debug!(%error, "reading the tail"),
                 },
             }
             if section.is_done() {

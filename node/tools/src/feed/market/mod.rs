@@ -23,8 +23,6 @@ use super::{
     server::{ACCEPT_PAUSE, REQUEST_MAX},
 };
 
-const LOG_TARGET: &str = "twinfeed_node::tools::feed::market";
-
 const EXAMPLES: &str = "\
 The symbols are S0001, S0002 and so on. Connect to /ws and send, for example:
   {\"method\":\"SUBSCRIBE\",\"params\":[\"s0001@trade\",\"s0001@depth\"],\"id\":1}
@@ -98,7 +96,7 @@ pub(super) async fn run(args: MarketArgs) -> Result<(), Error> {
             let venue = Arc::clone(&venue);
             supervisor.spawner().spawn(JobKind::Tool, "market-connection", |stop| async move {
                 if let Some(Err(error)) = stop.run_until_cancelled(serve(&venue, stream)).await {
-                    debug!(target: LOG_TARGET, %error, "connection to the market ended");
+                    debug!(%error, "connection to the market ended");
                 }
                 Ok(())
             });
