@@ -4,7 +4,6 @@ use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv4Addr},
     rc::Rc,
-    sync::atomic::{AtomicU64, Ordering},
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
@@ -19,6 +18,7 @@ use crate::{
     invariants::CONVERGENCE_MS_MAX,
     observation::{Fault, Observation, Recovery, RedundancyPoll, SilentSubscription},
     scenario::Scale,
+    testing::unique,
 };
 
 /// Name of the main connector of every scenario.
@@ -185,8 +185,7 @@ pub struct Fixture {
 impl Fixture {
     /// Starts everything and waits until all streams are redundant.
     pub fn start(options: &FixtureOptions) -> Result<Self> {
-        static TOPICS: AtomicU64 = AtomicU64::new(0);
-        let topic = format!("t{}-{}", TOPICS.fetch_add(1, Ordering::Relaxed), std::process::id());
+        let topic = unique("t");
         let names: Vec<String> = (1..=options.nodes).map(|n| format!("n{n}")).collect();
         let network = options.network.then(|| Network::start(&names)).transpose()?.map(Rc::new);
         let host = IpAddr::V4(network.as_ref().map_or(Ipv4Addr::LOCALHOST, |network| network.gateway()));

@@ -24,6 +24,8 @@ pub mod run;
 pub mod scenario;
 pub mod scenarios;
 pub mod self_test;
+#[doc(hidden)]
+pub mod testing;
 pub mod tier;
 pub mod verdict;
 

@@ -1,6 +1,7 @@
 //! One database on a server, and the command-line client that runs SQL in it.
 
 use std::{
+    hash::{BuildHasher, RandomState},
     io::{Seek, Write},
     path::{Path, PathBuf},
     process::Command,
@@ -25,6 +26,14 @@ pub struct Database {
 }
 
 impl Database {
+    /// Creates an empty database. Its name is random, because several processes can use one server.
+    pub(crate) fn create(kind: Kind, port: u16) -> Self {
+        let name = format!("test{}", RandomState::new().hash_one(port) as u32);
+        let existing = if kind == Kind::Postgres { "postgres" } else { "mysql" };
+        Self { kind, port, name: existing.to_owned() }.sql(&format!("CREATE DATABASE {name}"));
+        Self { kind, port, name }
+    }
+
     pub fn name(&self) -> &str {
         &self.name
     }

@@ -1,6 +1,6 @@
 //! A MariaDB server, or MySQL in its place.
 
-use std::{ops::Deref, path::PathBuf, process::Command};
+use std::{ops::Deref, path::PathBuf, process::Command, sync::LazyLock};
 
 use rustix::process::Signal;
 
@@ -28,6 +28,9 @@ const STORAGE: [&str; 5] = [
 pub struct MariaDb(Server);
 
 impl MariaDb {
+    #[doc(hidden)]
+    pub const PORT_VARIABLE: &str = "TWINFEED_TEST_MARIADB_PORT";
+
     pub fn start() -> Self {
         Self::start_as(&PRODUCT, Workspace::create(PRODUCT.end))
     }
@@ -60,10 +63,15 @@ impl MariaDb {
 
     /// Creates an empty database with a new name.
     pub fn create_database(&self) -> Database {
-        let name = self.next_database_name();
-        let existing = Database { kind: Kind::MariaDb, port: self.port(), name: "mysql".to_owned() };
-        existing.sql(&format!("CREATE DATABASE {name}"));
-        Database { name, ..existing }
+        Database::create(Kind::MariaDb, self.port())
+    }
+
+    /// Creates a database on the server that tests share: the one whose port is in [`Self::PORT_VARIABLE`], or else one for this process.
+    #[doc(hidden)]
+    pub fn shared_database() -> Database {
+        static OWN: LazyLock<MariaDb> = LazyLock::new(MariaDb::start);
+        let port = std::env::var(Self::PORT_VARIABLE).map_or_else(|_| OWN.port(), |port| port.parse().expect("a port"));
+        Database::create(Kind::MariaDb, port)
     }
 }
 

@@ -1,6 +1,6 @@
 //! A PostgreSQL server.
 
-use std::{fs, ops::Deref, path::PathBuf, process::Command};
+use std::{fs, ops::Deref, path::PathBuf, process::Command, sync::LazyLock};
 
 use rustix::process::Signal;
 
@@ -31,6 +31,9 @@ ssl_key_file = '../server.key'
 pub struct Postgres(Server);
 
 impl Postgres {
+    #[doc(hidden)]
+    pub const PORT_VARIABLE: &str = "TWINFEED_TEST_POSTGRES_PORT";
+
     /// Starts a server that does not sync its files. Its commits survive [`Server::crash`], but not a power failure.
     pub fn start() -> Self {
         Self::start_with("fsync = off\nfull_page_writes = off")
@@ -66,10 +69,15 @@ impl Postgres {
 
     /// Creates an empty database with a new name.
     pub fn create_database(&self) -> Database {
-        let name = self.next_database_name();
-        let existing = Database { kind: Kind::Postgres, port: self.port(), name: "postgres".to_owned() };
-        existing.sql(&format!("CREATE DATABASE {name}"));
-        Database { name, ..existing }
+        Database::create(Kind::Postgres, self.port())
+    }
+
+    /// Creates a database on the server that tests share: the one whose port is in [`Self::PORT_VARIABLE`], or else one for this process.
+    #[doc(hidden)]
+    pub fn shared_database() -> Database {
+        static OWN: LazyLock<Postgres> = LazyLock::new(Postgres::start);
+        let port = std::env::var(Self::PORT_VARIABLE).map_or_else(|_| OWN.port(), |port| port.parse().expect("a port"));
+        Database::create(Kind::Postgres, port)
     }
 }
 

@@ -7,10 +7,7 @@ use std::{
     ops::Range,
     path::PathBuf,
     process::{Child, Command},
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU32, Ordering},
-    },
+    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -43,12 +40,11 @@ pub struct Server {
     workspace: Workspace,
     port: u16,
     process: Mutex<Option<Child>>,
-    databases: AtomicU32,
 }
 
 impl Server {
     pub(crate) fn start(product: &'static Product, workspace: Workspace) -> Self {
-        let mut server = Self { product, workspace, port: 0, process: Mutex::default(), databases: AtomicU32::new(0) };
+        let mut server = Self { product, workspace, port: 0, process: Mutex::default() };
         let mut log = String::new();
         for _ in 0..PORT_ATTEMPTS_MAX {
             server.port = free_port();
@@ -109,10 +105,6 @@ impl Server {
     pub fn thaw(&self) {
         let Some(pid) = self.pid() else { return };
         children_of(pid).into_iter().chain([pid]).for_each(|pid| send(pid, Signal::CONT));
-    }
-
-    pub(crate) fn next_database_name(&self) -> String {
-        format!("test{}", self.databases.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
     fn process(&self) -> MutexGuard<'_, Option<Child>> {

@@ -13,8 +13,8 @@ use std::{
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 use twinfeed_chaos::{
-    broker::Broker,
-    harness::{Cluster, ClusterOptions, Feed, FeedOptions, binary, wait_for},
+    harness::{Cluster, Feed, FeedOptions, binary, wait_for},
+    testing::TestCluster,
 };
 
 /// Prefix of every secret.
@@ -27,7 +27,7 @@ fn secret(what: &str) -> String {
 }
 
 /// Returns a node environment with trace logging and an encrypted store.
-fn environment() -> Vec<(String, String)> {
+fn start_with_secrets(nodes: usize) -> TestCluster {
     let set = [
         ("TWINFEED_LOG", "trace".to_owned()),
         ("TWINFEED_SECRETS__STORE_KEY", secret("-of-the-store-0123456789")),
@@ -35,7 +35,7 @@ fn environment() -> Vec<(String, String)> {
         ("TWINFEED_KAFKA__PROPERTIES", "client.rack=${env:TWINFEED_SECRET_RACK}".to_owned()),
         ("TWINFEED_SECRET_RACK", "rack".to_owned()),
     ];
-    set.map(|(name, value)| (name.to_owned(), value)).into()
+    TestCluster::start_with(nodes, &set.each_ref().map(|(name, value)| (*name, value.as_str())))
 }
 
 /// Returns the raw response. A failure shows the state of each process and the end of its log.
@@ -124,11 +124,7 @@ fn no_secret_comes_out_of_a_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let feed = FeedOptions { rate: Some(200), ..FeedOptions::default() };
     let feed = Feed::start(dir.path(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed).unwrap();
-    let mut cluster = Cluster::start(ClusterOptions {
-        environment: environment(),
-        ..ClusterOptions::new(Broker::shared().bootstrap())
-    })
-    .unwrap();
+    let mut cluster = start_with_secrets(3);
     for (name, config) in connectors(&feed) {
         cluster.admin.create(name, &config).unwrap();
     }
@@ -193,12 +189,7 @@ fn a_node_that_crashes_leaves_no_copy_of_its_memory() {
         other.core_dumped(),
         "core dumps are disabled on this host, so the test proves nothing: try `ulimit -Hc unlimited`"
     );
-    let mut cluster = Cluster::start(ClusterOptions {
-        nodes: 1,
-        environment: environment(),
-        ..ClusterOptions::new(Broker::shared().bootstrap())
-    })
-    .unwrap();
+    let mut cluster = start_with_secrets(1);
     kill_process(Pid::from_raw(cluster.pid("n1").unwrap().cast_signed()).unwrap(), Signal::ABORT).unwrap();
     wait_for("the crash", Duration::from_secs(20), || cluster.has_ended("n1").then_some(())).unwrap();
     cluster.sample_nodes();

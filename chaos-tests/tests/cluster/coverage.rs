@@ -14,7 +14,8 @@ use rdkafka::{
 use serde_json::Value;
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Cluster, ClusterOptions, Feed, FeedOptions, wait_for},
+    harness::{Cluster, Feed, FeedOptions, wait_for},
+    testing::{TestCluster, unique},
 };
 
 /// Timeout of every wait; only a failing test reaches it.
@@ -75,10 +76,8 @@ fn read(topic: &str, partition: i32) -> Vec<Record> {
     }
 }
 
-fn start_node() -> Cluster {
-    let environment = vec![("TWINFEED_SECRETS__BACKUP_KEY".to_owned(), "0123456789abcdef".repeat(2))];
-    Cluster::start(ClusterOptions { nodes: 1, environment, ..ClusterOptions::new(Broker::shared().bootstrap()) })
-        .unwrap()
+fn start_node() -> TestCluster {
+    TestCluster::start_with(1, &[("TWINFEED_SECRETS__BACKUP_KEY", &"0123456789abcdef".repeat(2))])
 }
 
 fn start_stream(cluster: &Cluster, topic: &str, keys: &[(&'static str, &str)]) -> Feed {
@@ -142,7 +141,7 @@ fn check_records(topic: &str, gap: &Value) {
 #[test]
 fn a_gap_is_flagged_in_every_partition_and_is_still_known_after_the_loss_of_every_node() {
     let mut old = start_node();
-    let topic = format!("coverage-{}", std::process::id());
+    let topic = unique("coverage");
     let partitions = PARTITIONS.to_string();
     let keys = [("twinfeed.partition", "spread"), ("topic.creation.default.partitions", partitions.as_str())];
     let _feed = start_stream(&old, &topic, &keys);
@@ -181,7 +180,7 @@ fn a_gap_is_flagged_in_every_partition_and_is_still_known_after_the_loss_of_ever
 #[test]
 fn an_idle_stream_says_that_it_is_complete() {
     let cluster = start_node();
-    let topic = format!("coverage-idle-{}", std::process::id());
+    let topic = unique("coverage-idle");
     let gap_topic = format!("{topic}-gaps");
     let keys = [("twinfeed.gap.topic.name", gap_topic.as_str()), ("twinfeed.gap.heartbeat.interval.ms", "1000")];
     let feed = start_stream(&cluster, &topic, &keys);

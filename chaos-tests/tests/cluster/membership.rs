@@ -5,24 +5,22 @@ use std::{net::Ipv4Addr, time::Duration};
 use twinfeed_chaos::{
     broker::Broker,
     harness::{
-        Cluster, ClusterOptions, Feed, FeedOptions, Verifier,
+        Cluster, Feed, FeedOptions, Verifier,
         http::{Request, send},
         sleep_for, wait_for,
     },
+    testing::{TestCluster, unique},
 };
 
 /// Timeout of every wait; only a failing test reaches it.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Starts a cluster with the redundant stream `feed`, and returns its topic too.
-fn start(name: &str, nodes: usize, variables: &[(&str, &str)]) -> (Cluster, Feed, String) {
-    let environment = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    let cluster =
-        Cluster::start(ClusterOptions { nodes, environment, ..ClusterOptions::new(Broker::shared().bootstrap()) })
-            .unwrap();
+fn start(name: &str, nodes: usize, variables: &[(&str, &str)]) -> (TestCluster, Feed, String) {
+    let cluster = TestCluster::start_with(nodes, variables);
     let options = FeedOptions { rate: Some(100), ..FeedOptions::default() };
     let feed = Feed::start(cluster.dir(), Ipv4Addr::LOCALHOST.into(), &options).unwrap();
-    let topic = format!("{name}-{}", std::process::id());
+    let topic = unique(name);
     cluster.admin.create("feed", &feed.connector(&topic)).unwrap();
     cluster.wait_redundant("feed").unwrap();
     (cluster, feed, topic)
@@ -98,7 +96,7 @@ fn the_rollout_gate_waits_for_the_streams_but_only_so_long_and_only_once() {
 
 #[test]
 fn a_node_without_a_quorum_raises_no_term() {
-    let mut cluster = Cluster::start(ClusterOptions::new(Broker::shared().bootstrap())).unwrap();
+    let mut cluster = TestCluster::with_real_timeouts(3, &[]);
     let leader = cluster.leader().unwrap();
     let (last, others): (Vec<String>, Vec<String>) = {
         let follower = cluster.nodes.iter().map(|it| it.name.clone()).find(|it| *it != leader).unwrap();

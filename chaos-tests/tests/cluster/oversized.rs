@@ -1,15 +1,12 @@
 //! Feeds that send decompression bombs or huge lists lose their connections, and the other streams notice nothing.
 
-use std::{
-    net::{Ipv4Addr, TcpListener},
-    thread,
-    time::Duration,
-};
+use std::{net::Ipv4Addr, time::Duration};
 
-use tokio_tungstenite::tungstenite::{self, Message};
+use tokio_tungstenite::tungstenite::Message;
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Cluster, ClusterOptions, Feed, FeedOptions, Verifier, wait_for},
+    harness::{Feed, FeedOptions, Verifier, wait_for},
+    testing::{Connection, Script, ScriptedServer, TestCluster, unique},
 };
 
 /// Timeout of every wait; only a failing test reaches it.
@@ -22,27 +19,35 @@ fn bomb() -> Message {
     Message::binary([0x28, 0xb5, 0x2f, 0xfd, 0, 0x38].into_iter().chain(blocks).collect::<Vec<u8>>())
 }
 
-/// Sends the message on each of its first connections, and then refuses further ones. Returns the URL and the thread.
-fn serve(message: Message) -> (String, thread::JoinHandle<()>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("ws://{}/", listener.local_addr().unwrap());
-    let serve = move || {
-        for stream in listener.incoming().take(CONNECTIONS) {
-            let Ok(mut socket) = tungstenite::accept(stream.unwrap()) else { continue };
-            let _ = socket.send(message.clone());
-            while socket.read().is_ok() {}
+/// Sends the message on each of its first connections, and then refuses further ones.
+struct OneMessage {
+    message: Message,
+    opened: usize,
+    closed: usize,
+}
+
+impl Script for OneMessage {
+    fn open(&mut self, connection: Connection) -> Result<(), u16> {
+        if self.opened == CONNECTIONS {
+            return Err(503);
         }
-    };
-    (url, thread::spawn(serve))
+        self.opened += 1;
+        connection.send(self.message.clone());
+        Ok(())
+    }
+
+    fn close(&mut self, _: &Connection) {
+        self.closed += 1;
+    }
 }
 
 #[test]
 fn a_bomb_and_a_list_of_a_million_are_refused_beside_a_stream_that_loses_nothing() {
     let bootstrap = Broker::shared().bootstrap();
-    let cluster = Cluster::start(ClusterOptions::new(bootstrap)).unwrap();
+    let cluster = TestCluster::start(3);
     let options = FeedOptions { rate: Some(200), ..FeedOptions::default() };
     let feed = Feed::start(cluster.dir(), Ipv4Addr::LOCALHOST.into(), &options).unwrap();
-    let topic = format!("oversized-{}", std::process::id());
+    let topic = unique("oversized");
     cluster.admin.create("good", &feed.connector(&topic)).unwrap();
     let verifier = Verifier::start(cluster.dir(), bootstrap, &topic, &feed, TIMEOUT).unwrap();
     cluster.wait_redundant("good").unwrap();
@@ -52,16 +57,16 @@ fn a_bomb_and_a_list_of_a_million_are_refused_beside_a_stream_that_loses_nothing
         ("bomb", bomb(), ("twinfeed.websocket.payload.compression", "zstd"), "twinfeed.websocket.message.bytes.max"),
         ("list", list, ("twinfeed.split", "true"), "twinfeed.split.elements.max"),
     ] {
-        let (url, server) = serve(message);
+        let server = ScriptedServer::start(OneMessage { message, opened: 0, closed: 0 });
         let config = [
-            ("websocket.url", url),
+            ("websocket.url", server.url("")),
             ("kafka.topic", format!("{topic}-{name}")),
             ("websocket.reconnect.interval.ms", "100".to_owned()),
             ("websocket.reconnect.backoff.max.ms", "100".to_owned()),
             (key, value.to_owned()),
         ];
         cluster.admin.create(name, &config).unwrap();
-        wait_for("the last connection", TIMEOUT, || server.is_finished().then_some(())).unwrap();
+        wait_for("the last connection", TIMEOUT, || (server.script().closed == CONNECTIONS).then_some(())).unwrap();
         let is_reported =
             || cluster.admin.events().ok()?.into_iter().find(|it| it.connector == name && it.message.contains(limit));
         println!("{}", wait_for(limit, TIMEOUT, is_reported).map_err(|error| cluster.explain(error)).unwrap().message);

@@ -6,10 +6,7 @@ use std::{
     thread,
 };
 
-use twinfeed_chaos::{
-    broker::Broker,
-    harness::{Cluster, ClusterOptions},
-};
+use twinfeed_chaos::testing::TestCluster;
 
 /// Starts a server that gives every request this response, and returns its URL.
 fn refusing_server(status: u16, body: &'static str) -> String {
@@ -26,8 +23,7 @@ fn refusing_server(status: u16, body: &'static str) -> String {
 
 #[test]
 fn the_verdict_follows_the_status_and_not_the_words_of_the_body() {
-    let options = ClusterOptions { nodes: 1, ..ClusterOptions::new(Broker::shared().bootstrap()) };
-    let cluster = Cluster::start(options).unwrap();
+    let cluster = TestCluster::start(1);
     for (status, verdict) in [(403, "NEEDS_LOGIN: "), (502, "UNREACHABLE: ")] {
         let url = refusing_server(status, "the permessage service answered 401");
         let (_, printed) = cluster.wsctl("n1", None, &format!("connector probe --url {url}")).unwrap();

@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use twinfeed_chaos::{
     harness::{
-        Cluster, ClusterOptions,
         http::{Request, send},
         metric, wait_for,
     },
     port::Port,
+    testing::TestCluster,
 };
 
 /// Enough log that a restarted node learns of the leader well before it has caught up.
@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 fn a_node_is_ready_only_once_it_has_caught_up_and_while_it_is_not_drained() {
     // Stopped connectors need no broker.
     let broker = Port::reserve().unwrap();
-    let mut cluster = Cluster::start(ClusterOptions::new(&broker.on_loopback().to_string())).unwrap();
+    let mut cluster = TestCluster::start_on(&broker.on_loopback().to_string(), 3, &[]);
     let leader = cluster.leader().unwrap();
     let late = cluster.nodes.iter().rfind(|node| node.name != leader).unwrap();
     let (late, http) = (late.name.clone(), late.http.clone());

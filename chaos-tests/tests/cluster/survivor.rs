@@ -8,12 +8,12 @@ use std::{
 
 use serde_json::{Value, json};
 use twinfeed_chaos::{
-    broker::Broker,
     harness::{
-        Cluster, ClusterOptions, Feed, FeedOptions, binary, exposition,
+        Cluster, Feed, FeedOptions, binary, exposition,
         http::{Request, send},
         wait_for,
     },
+    testing::{TestCluster, unique},
 };
 use twinfeed_proto::admin::{GetStatusResponse, TargetState};
 
@@ -150,14 +150,12 @@ impl Survivor {
 }
 
 fn survives(is_leader: bool) {
-    let environment = vec![("TWINFEED_CLUSTER__REBALANCE".to_owned(), "false".to_owned())];
-    let options = ClusterOptions { environment, ..ClusterOptions::new(Broker::shared().bootstrap()) };
-    let mut cluster = Cluster::start(options).unwrap();
+    let mut cluster = TestCluster::with_real_timeouts(3, &[("TWINFEED_CLUSTER__REBALANCE", "false")]);
     // The feed is silent, so that nothing is committed. A slow commit would end its producer, and a new one needs a quorum
     // (docs/adr/0001).
     let options = FeedOptions { more: vec!["--silent".to_owned()], ..FeedOptions::default() };
     let feed = Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &options).unwrap();
-    let mut config = feed.connector(&format!("survivor-{}-{is_leader}", std::process::id()));
+    let mut config = feed.connector(&unique("survivor"));
     config.push(("twinfeed.writer", "own".to_owned()));
     let connectors: Vec<_> = (0..CONNECTORS).map(|number| (format!("c{number}"), config.clone())).collect();
     cluster.admin.create_all(&connectors, TargetState::Running).unwrap();

@@ -7,12 +7,12 @@ use std::{
 };
 
 use twinfeed_chaos::{
-    broker::Broker,
     harness::{
-        Cluster, ClusterOptions, Feed, FeedOptions,
+        Feed, FeedOptions,
         http::{Request, send},
         wait_for,
     },
+    testing::TestCluster,
 };
 
 const CONNECTOR: &str = "truncated-log";
@@ -21,7 +21,7 @@ const UNCOMMITTED: u64 = 40;
 
 #[test]
 fn a_node_whose_log_was_truncated_after_its_restart_can_own_a_stream() {
-    let mut cluster = Cluster::start(ClusterOptions::new(Broker::shared().bootstrap())).unwrap();
+    let mut cluster = TestCluster::with_real_timeouts(3, &[]);
     let feed = FeedOptions { rate: Some(20), ..FeedOptions::default() };
     let feed = Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed).unwrap();
     cluster.admin.create(CONNECTOR, &feed.connector(CONNECTOR)).unwrap();

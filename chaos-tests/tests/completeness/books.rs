@@ -1,9 +1,9 @@
 //! Order books, each with a subscription message and a snapshot of its own.
 
 use anyhow::Result;
+use twinfeed_chaos::testing::TestCluster;
 
 use crate::{
-    clusters::{self, PrivateCluster},
     exchange::{FeedOptions, Path, now_ms},
     oracle::Outcome,
     stream::{ACKNOWLEDGED, SUBSCRIPTIONS_KEY, Stream},
@@ -18,7 +18,8 @@ const BUSY_BOOKS: usize = 3;
 
 /// The snapshots of a connection that subscribes slowly come among the updates of its earlier books.
 pub(crate) fn reset_with_paced_subscriptions(reset: Path) -> Result<()> {
-    let stream = Stream::flowing(&clusters::shared()?, FeedOptions::books(48), &[PACED], UPDATE_RATE)?;
+    let cluster = TestCluster::start(3);
+    let stream = Stream::flowing(&cluster, FeedOptions::books(48), &[PACED], UPDATE_RATE)?;
     let reset_ms = now_ms();
     stream.reset(reset)?;
     stream.wait_redundant()?;
@@ -30,32 +31,32 @@ pub(crate) fn reset_with_paced_subscriptions(reset: Path) -> Result<()> {
 
 /// The owner is killed as soon as the status calls a new stream redundant.
 pub(crate) fn kill_after_creation() -> Result<()> {
-    let mut private = PrivateCluster::start(3)?;
-    let stream = Stream::create(&private.addresses, acknowledged_books(), &[PACED, ACKNOWLEDGED])?;
+    let mut cluster = TestCluster::start(3);
+    let stream = Stream::create(&cluster, acknowledged_books(), &[PACED, ACKNOWLEDGED])?;
     stream.exchange().options.symbols.truncate(BUSY_BOOKS);
     stream.exchange().start_flow(UPDATE_RATE);
-    kill_as_soon_as_redundant(&mut private, &stream)
+    kill_as_soon_as_redundant(&mut cluster, &stream)
 }
 
 /// The owner is killed as soon as the status calls a stream redundant whose standby has had to subscribe again.
 pub(crate) fn kill_after_reset() -> Result<()> {
-    let mut private = PrivateCluster::start(3)?;
-    let stream = Stream::flowing(&private.addresses, acknowledged_books(), &[PACED, ACKNOWLEDGED], UPDATE_RATE)?;
+    let mut cluster = TestCluster::start(3);
+    let stream = Stream::flowing(&cluster, acknowledged_books(), &[PACED, ACKNOWLEDGED], UPDATE_RATE)?;
     stream.exchange().options.symbols.truncate(BUSY_BOOKS);
     stream.reset(Path::Secondary)?;
     stream.wait_until("a stream at risk", || stream.status().is_some_and(|status| status.at_risk))?;
-    kill_as_soon_as_redundant(&mut private, &stream)
+    kill_as_soon_as_redundant(&mut cluster, &stream)
 }
 
 fn acknowledged_books() -> FeedOptions {
     FeedOptions { acknowledges: true, ..FeedOptions::books(60) }
 }
 
-fn kill_as_soon_as_redundant(private: &mut PrivateCluster, stream: &Stream) -> Result<()> {
+fn kill_as_soon_as_redundant(cluster: &mut TestCluster, stream: &Stream) -> Result<()> {
     let status = stream.wait("a redundant stream", || stream.redundant_status())?;
     let subscribed =
         Path::BOTH.map(|path| stream.exchange().current(path).map_or(0, |connection| connection.subscriptions.len()));
-    private.cluster.kill(&status.owner)?;
+    cluster.kill(&status.owner)?;
     stream.exchange().options.symbols = acknowledged_books().symbols;
     stream.wait_until("a new owner", || stream.status().is_some_and(|now| now.epoch > status.epoch))?;
     stream.wait_progress()?;
@@ -67,7 +68,8 @@ fn kill_as_soon_as_redundant(private: &mut PrivateCluster, stream: &Stream) -> R
 
 /// A change of the configuration adds one book to `books` others.
 pub(crate) fn added_symbol(books: usize, updates_per_second: f64) -> Result<()> {
-    let stream = Stream::flowing(&clusters::shared()?, FeedOptions::books(books), &[], updates_per_second)?;
+    let cluster = TestCluster::start(3);
+    let stream = Stream::flowing(&cluster, FeedOptions::books(books), &[], updates_per_second)?;
     let symbols = FeedOptions::books(books + 1).symbols;
     stream.exchange().options.symbols.clone_from(&symbols);
     stream.subscriptions.set(symbols.len());

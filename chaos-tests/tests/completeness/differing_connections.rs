@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use twinfeed_chaos::harness::{sleep_for, wait_for};
+use twinfeed_chaos::{
+    harness::{sleep_for, wait_for},
+    testing::TestCluster,
+};
 
 use crate::{
-    clusters,
     exchange::{FeedOptions, Path},
     oracle::Outcome,
     stream::{Keys, ORDINARY_RATE, SEQUENCE_MODE, Stream},
@@ -15,7 +17,8 @@ use crate::{
 /// Each connection delivers another one of two symbols 150 ms late, and each is cut once.
 pub(crate) fn interleaved_symbols(keys: Keys<'_>) -> Result<()> {
     let feed = FeedOptions::trades(2).interleaved(150);
-    let stream = Stream::flowing(&clusters::shared()?, feed, keys, 2.0 * ORDINARY_RATE)?;
+    let cluster = TestCluster::start(3);
+    let stream = Stream::flowing(&cluster, feed, keys, 2.0 * ORDINARY_RATE)?;
     for path in Path::BOTH {
         stream.reset(path)?;
         stream.wait_redundant()?;
@@ -25,7 +28,8 @@ pub(crate) fn interleaved_symbols(keys: Keys<'_>) -> Result<()> {
 
 /// Three of the first live messages of a new primary connection never come on the secondary.
 pub(crate) fn first_messages_on_one_connection(keys: Keys<'_>) -> Result<()> {
-    let stream = Stream::flowing(&clusters::shared()?, FeedOptions::trades(1), keys, ORDINARY_RATE)?;
+    let cluster = TestCluster::start(3);
+    let stream = Stream::flowing(&cluster, FeedOptions::trades(1), keys, ORDINARY_RATE)?;
     stream.exchange().stop_flow();
     stream.reset(Path::Primary)?;
     stream.exchange().publish(1, &Path::BOTH);
@@ -38,7 +42,8 @@ pub(crate) fn first_messages_on_one_connection(keys: Keys<'_>) -> Result<()> {
 /// Both connections lack three numbers, which do not fit into 64 bits.
 pub(crate) fn huge_sequence_numbers() -> Result<()> {
     let feed = FeedOptions { sequence_offset: 1 << 70, ..FeedOptions::trades(1) };
-    let stream = Stream::flowing(&clusters::shared()?, feed, SEQUENCE_MODE, ORDINARY_RATE)?;
+    let cluster = TestCluster::start(3);
+    let stream = Stream::flowing(&cluster, feed, SEQUENCE_MODE, ORDINARY_RATE)?;
     stream.exchange().publish(3, &[]);
     let names_the_field = |text: &str| text.contains("twinfeed.dedup.sequence.field") || text.contains("/seq");
     stream.wait_until("a gap, or a notice that names the field without usable numbers", || {
@@ -53,7 +58,8 @@ pub(crate) fn huge_sequence_numbers() -> Result<()> {
 /// Each connection has heartbeats of its own, which the connector is not told to ignore.
 pub(crate) fn own_heartbeats() -> Result<()> {
     let feed = FeedOptions { heartbeat_ms: Some(1_000), ..FeedOptions::trades(1) };
-    let stream = Stream::flowing(&clusters::shared()?, feed, &[], ORDINARY_RATE)?;
+    let cluster = TestCluster::start(3);
+    let stream = Stream::flowing(&cluster, feed, &[], ORDINARY_RATE)?;
     sleep_for(Duration::from_secs(20));
     stream.finish(Outcome::Exact)?;
     stream.forbid_events(&["feeds.differ", "lines.differ_at", "line.behind"], 0)?;
@@ -68,7 +74,8 @@ pub(crate) fn unaligned_connections_fall_silent() -> Result<()> {
     let mut feed = FeedOptions { names_connection: true, ..FeedOptions::trades(1) };
     feed.delays.push((Path::Secondary, feed.symbols[0].clone(), 20));
     let keys = [("twinfeed.buffer.bytes.max", "1048576"), ("twinfeed.commit.interval.ms", "50")];
-    let stream = Stream::create(&clusters::shared()?, feed, &keys)?;
+    let cluster = TestCluster::start(3);
+    let stream = Stream::create(&cluster, feed, &keys)?;
     stream.wait_subscribed()?;
     stream.exchange().published_max = BACKLOG_MAX;
     stream.exchange().start_flow(2_000.0);

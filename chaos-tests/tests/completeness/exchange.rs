@@ -4,12 +4,11 @@
 //! from 0, and a number `n`, which counts those of its symbol from 1. A snapshot has the `n` of the last message that it includes.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
-    time::{SystemTime, UNIX_EPOCH},
+    collections::{BTreeMap, BTreeSet},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use tokio::sync::Notify;
+use twinfeed_chaos::testing::{self, Link, Script};
 
 /// The subscription message for all symbols.
 pub(crate) const ALL_SYMBOLS: &str = "*";
@@ -126,19 +125,14 @@ pub(crate) struct Connection {
     pub(crate) subscriptions: BTreeSet<String>,
     /// The id after which the client asked to resume.
     pub(crate) cursor: Option<usize>,
-    /// Texts to send, in order of the time at which they are due.
-    pub(crate) outbox: VecDeque<(u64, String)>,
-    /// Wakes the connection's task after a change.
-    pub(crate) changed: Arc<Notify>,
+    socket: testing::Connection,
     last_heartbeat_ms: u64,
 }
 
 impl Connection {
-    fn queue(&mut self, due_ms: u64, text: String) {
-        if self.is_open && matches!(self.condition, Condition::Healthy | Condition::Stalled | Condition::Stuck(_)) {
-            let position = self.outbox.partition_point(|(earlier_ms, _)| *earlier_ms <= due_ms);
-            self.outbox.insert(position, (due_ms, text));
-            self.changed.notify_one();
+    fn send(&self, delay_ms: u64, text: String) {
+        if self.is_open && self.condition != Condition::Silent {
+            self.socket.send_after(Duration::from_millis(delay_ms), text);
         }
     }
 
@@ -182,7 +176,7 @@ impl Exchange {
     }
 
     /// Publishes the messages and heartbeats that are due.
-    pub(crate) fn tick(&mut self) {
+    fn publish_due(&mut self) {
         let now_ms = now_ms();
         while let Some((interval_us, due_us)) = self.flow
             && due_us <= now_ms * 1_000
@@ -195,7 +189,7 @@ impl Exchange {
         for (number, connection) in self.connections.iter_mut().enumerate() {
             if now_ms >= connection.last_heartbeat_ms + heartbeat_ms {
                 connection.last_heartbeat_ms = now_ms;
-                connection.queue(now_ms, format!(r#"{{"type":"heartbeat","connection":{number},"time":{now_ms}}}"#));
+                connection.send(0, format!(r#"{{"type":"heartbeat","connection":{number},"time":{now_ms}}}"#));
             }
         }
     }
@@ -222,21 +216,21 @@ impl Exchange {
                 continue;
             }
             let delay = self.options.delays.iter().find(|(path, late, _)| *path == connection.path && *late == symbol);
-            let due_ms = at_ms + delay.map_or(0, |(.., delay_ms)| *delay_ms);
+            let delay_ms = delay.map_or(0, |(.., delay_ms)| *delay_ms);
             let mut sent_id = id;
             if let Condition::Stuck(repeated_id) = connection.condition {
                 self.published[repeated_id].is_repeated = true;
                 sent_id = repeated_id;
             }
             let text = self.text(sent_id, position);
-            self.connections[position].queue(due_ms, text);
+            self.connections[position].send(delay_ms, text);
         }
     }
 
     /// Sends a text that is no message of the feed to all connections.
     pub(crate) fn broadcast(&mut self, text: &str) {
         for connection in &mut self.connections {
-            connection.queue(now_ms(), text.to_owned());
+            connection.send(0, text.to_owned());
         }
     }
 
@@ -253,25 +247,12 @@ impl Exchange {
         text + "}"
     }
 
-    /// Adds a connection and returns its position.
-    pub(crate) fn open(&mut self, path: Path, cursor: Option<usize>) -> usize {
-        let is_silent = self.options.silent_path == Some(path);
-        self.connections.push(Connection {
-            path,
-            opened_ms: now_ms(),
-            is_open: true,
-            condition: if is_silent { Condition::Silent } else { Condition::Healthy },
-            subscriptions: BTreeSet::new(),
-            cursor,
-            outbox: VecDeque::new(),
-            changed: Arc::default(),
-            last_heartbeat_ms: now_ms(),
-        });
-        self.connections.len() - 1
+    fn position(&self, socket: &testing::Connection) -> usize {
+        self.connections.iter().position(|connection| connection.socket == *socket).unwrap()
     }
 
     /// Handles a subscription message.
-    pub(crate) fn subscribe(&mut self, position: usize, symbol: &str) {
+    fn subscribe(&mut self, position: usize, symbol: &str) {
         let mut answers = Vec::new();
         if self.options.acknowledges {
             answers.push(format!(r#"{{"type":"subscribed","symbol":"{symbol}"}}"#));
@@ -288,7 +269,7 @@ impl Exchange {
         let connection = &mut self.connections[position];
         connection.subscriptions.insert(symbol.to_owned());
         for answer in answers {
-            connection.queue(now_ms(), answer);
+            connection.send(0, answer);
         }
     }
 
@@ -306,8 +287,45 @@ impl Exchange {
     pub(crate) fn set(&mut self, path: Path, condition: Condition) {
         for connection in self.connections.iter_mut().filter(|connection| connection.path == path) {
             connection.condition = condition;
-            connection.changed.notify_one();
+            connection.socket.set(match condition {
+                Condition::Healthy | Condition::Silent | Condition::Stuck(_) => Link::Up,
+                Condition::HalfOpen => Link::HalfOpen,
+                Condition::Stalled => Link::Stalled,
+                Condition::Closing => Link::Closing,
+                Condition::Reset => Link::Reset,
+            });
         }
+    }
+}
+
+impl Script for Exchange {
+    fn open(&mut self, socket: testing::Connection) -> Result<(), u16> {
+        let path = Path::BOTH.into_iter().find(|path| socket.path() == path.name()).ok_or(404_u16)?;
+        let is_silent = self.options.silent_path == Some(path);
+        self.connections.push(Connection {
+            path,
+            opened_ms: now_ms(),
+            is_open: true,
+            condition: if is_silent { Condition::Silent } else { Condition::Healthy },
+            subscriptions: BTreeSet::new(),
+            cursor: socket.parameter("cursor").and_then(|cursor| cursor.parse().ok()),
+            socket,
+            last_heartbeat_ms: now_ms(),
+        });
+        Ok(())
+    }
+
+    fn receive(&mut self, socket: &testing::Connection, symbol: &str) {
+        self.subscribe(self.position(socket), symbol);
+    }
+
+    fn close(&mut self, socket: &testing::Connection) {
+        let position = self.position(socket);
+        self.connections[position].is_open = false;
+    }
+
+    fn tick(&mut self) {
+        self.publish_due();
     }
 }
 

@@ -5,12 +5,10 @@
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
 mod books;
-mod clusters;
 mod dead_connections;
 mod differing_connections;
 mod exchange;
 mod oracle;
-mod server;
 mod steady;
 mod stream;
 mod two_addresses;
@@ -101,6 +99,5 @@ fn main() -> ExitCode {
         trials.extend(tests.iter().map(|(name, test)| tier.trial(*name, || None, *test)));
     }
     let conclusion = libtest_mimic::run(&arguments, trials);
-    clusters::stop_shared();
     conclusion.exit_code()
 }

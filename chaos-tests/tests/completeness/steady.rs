@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use twinfeed_chaos::harness::sleep_for;
+use twinfeed_chaos::{
+    harness::sleep_for,
+    testing::{ScriptedServer, TestCluster},
+};
 
 use crate::{
-    clusters::{Addresses, PrivateCluster},
-    exchange::{FeedOptions, now_ms},
+    exchange::{Exchange, FeedOptions, now_ms},
     oracle::Outcome,
-    server::Server,
     stream::{ACKNOWLEDGED, Keys, SEQUENCE_MODE, Stream},
 };
 
@@ -80,8 +81,8 @@ pub(crate) fn mixed_streams_without_a_fault() -> Result<()> {
         Ok(text) => text.parse().with_context(|| format!("{SECONDS_VARIABLE} is not a number"))?,
         Err(_) => SECONDS,
     };
-    let private = PrivateCluster::start(3)?;
-    let streams = create_on_running_feeds(&private.addresses)?;
+    let cluster = TestCluster::start(3);
+    let streams = create_on_running_feeds(&cluster)?;
     let mut problems = Vec::new();
     let mut redundant = Vec::new();
     for stream in &streams {
@@ -99,13 +100,13 @@ pub(crate) fn mixed_streams_without_a_fault() -> Result<()> {
     Ok(())
 }
 
-fn create_on_running_feeds(cluster: &Addresses) -> Result<Vec<Stream>> {
+fn create_on_running_feeds(cluster: &TestCluster) -> Result<Vec<Stream>> {
     let mut streams = Vec::new();
     for Mix { feed, per_second, mut keys } in mixes() {
         let replayed = feed.replayed;
-        let server = Server::start(feed)?;
-        server.exchange().publish(replayed, &[]);
-        server.exchange().start_flow(per_second);
+        let server = ScriptedServer::start(Exchange::new(feed));
+        server.script().publish(replayed, &[]);
+        server.script().start_flow(per_second);
         keys.push(("twinfeed.writer", "shared"));
         streams.push(Stream::create_on(cluster, server, &keys)?);
     }

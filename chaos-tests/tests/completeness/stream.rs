@@ -2,22 +2,20 @@
 
 use std::{
     cell::{Cell, RefCell},
-    sync::{
-        MutexGuard,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::MutexGuard,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use twinfeed_chaos::harness::{Admin, ClusterEvent, LATENCY_SLACK_MS, TopicReader, sleep_for};
+use twinfeed_chaos::{
+    harness::{Admin, ClusterEvent, LATENCY_SLACK_MS, TopicReader, sleep_for},
+    testing::{ScriptedServer, TestCluster, unique},
+};
 use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 
 use crate::{
-    clusters::Addresses,
     exchange::{ALL_SYMBOLS, Condition, Exchange, FeedOptions, Path, now_ms},
     oracle::{Comparison, Gap, Outcome, Topic},
-    server::Server,
 };
 
 /// Keys of a connector. The last value of a key wins.
@@ -37,7 +35,6 @@ const LAST_TRAFFIC: Duration = Duration::from_secs(2);
 const EVENTS_SHOWN_MAX: usize = 40;
 
 const DEFAULT_KEYS: Keys<'static> = &[
-    ("websocket.reconnect.interval.ms", "200"),
     ("websocket.reconnect.backoff.max.ms", "500"),
     ("twinfeed.commit.interval.ms", "500"),
     ("twinfeed.writer", "own"),
@@ -51,12 +48,11 @@ pub(crate) const SEQUENCE_MODE: Keys<'static> = &[
 ];
 pub(crate) const SUBSCRIPTIONS_KEY: &str = "twinfeed.websocket.subscription.messages";
 
-/// A connector. Dropping it deletes the connector.
 pub(crate) struct Stream {
     /// The name of the connector and of its topic.
     pub(crate) name: String,
     pub(crate) admin: Admin,
-    pub(crate) server: Server,
+    pub(crate) server: ScriptedServer<Exchange>,
     paths: &'static [Path],
     /// The number of subscription messages that a connection sends.
     pub(crate) subscriptions: Cell<usize>,
@@ -68,30 +64,29 @@ pub(crate) struct Stream {
 
 impl Stream {
     /// Starts a server that publishes nothing yet, and creates its connector.
-    pub(crate) fn create(cluster: &Addresses, feed: FeedOptions, keys: Keys<'_>) -> Result<Self> {
-        Self::create_on(cluster, Server::start(feed)?, keys)
+    pub(crate) fn create(cluster: &TestCluster, feed: FeedOptions, keys: Keys<'_>) -> Result<Self> {
+        Self::create_on(cluster, ScriptedServer::start(Exchange::new(feed)), keys)
     }
 
     /// Creates a connector. It subscribes to each order book with a message of its own, and to other feeds with one.
-    pub(crate) fn create_on(cluster: &Addresses, server: Server, keys: Keys<'_>) -> Result<Self> {
-        static CREATED: AtomicU64 = AtomicU64::new(0);
-        let name = format!("complete-{}-{}", std::process::id(), CREATED.fetch_add(1, Ordering::Relaxed));
-        let feed = server.exchange().options.clone();
+    pub(crate) fn create_on(cluster: &TestCluster, server: ScriptedServer<Exchange>, keys: Keys<'_>) -> Result<Self> {
+        let name = unique("complete");
+        let feed = server.script().options.clone();
         let subscriptions = if feed.is_book { feed.symbols } else { vec![ALL_SYMBOLS.to_owned()] };
         let mut config = vec![
-            ("websocket.url", server.url(Path::Primary)),
+            ("websocket.url", server.url(Path::Primary.name())),
             ("kafka.topic", name.clone()),
             (SUBSCRIPTIONS_KEY, serde_json::to_string(&subscriptions)?),
         ];
         let is_single = keys.contains(&SINGLE);
         if !is_single {
-            config.push(("twinfeed.websocket.secondary.url", server.url(Path::Secondary)));
+            config.push(("twinfeed.websocket.secondary.url", server.url(Path::Secondary.name())));
         }
         config.extend(DEFAULT_KEYS.iter().chain(keys).map(|(key, value)| (*key, (*value).to_owned())));
-        let admin = Admin::new(cluster.admin.clone())?;
-        admin.create(&name, &config)?;
+        let admin = Admin::new(cluster.nodes.iter().map(|node| node.admin.clone()).collect())?;
+        cluster.create(&name, &config);
         Ok(Self {
-            reader: RefCell::new(TopicReader::new(&cluster.bootstrap, &name)?),
+            reader: RefCell::new(TopicReader::new(cluster.bootstrap(), &name)?),
             name,
             admin,
             server,
@@ -103,7 +98,7 @@ impl Stream {
     }
 
     /// Creates a connector, starts the flow once it has subscribed, and waits for records and for any redundancy.
-    pub(crate) fn flowing(cluster: &Addresses, feed: FeedOptions, keys: Keys<'_>, per_second: f64) -> Result<Self> {
+    pub(crate) fn flowing(cluster: &TestCluster, feed: FeedOptions, keys: Keys<'_>, per_second: f64) -> Result<Self> {
         let stream = Self::create(cluster, feed, keys)?;
         stream.wait_subscribed()?;
         stream.exchange().start_flow(per_second);
@@ -115,7 +110,7 @@ impl Stream {
     }
 
     pub(crate) fn exchange(&self) -> MutexGuard<'_, Exchange> {
-        self.server.exchange()
+        self.server.script()
     }
 
     pub(crate) fn status(&self) -> Option<ConnectorStatus> {
@@ -297,12 +292,5 @@ impl Stream {
             self.name,
             events.join("\n")
         )
-    }
-}
-
-impl Drop for Stream {
-    fn drop(&mut self) {
-        // The cluster of a failed test may be down.
-        let _ = self.admin.delete(&self.name);
     }
 }

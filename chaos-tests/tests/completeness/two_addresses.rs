@@ -8,13 +8,14 @@ use std::{
 
 use anyhow::{Result, bail};
 use tokio::net::TcpSocket;
-use twinfeed_chaos::harness::{KafkaOptions, build_shim};
+use twinfeed_chaos::{
+    harness::build_shim,
+    testing::{ScriptedServer, TestCluster},
+};
 
 use crate::{
-    clusters::PrivateCluster,
-    exchange::{FeedOptions, Path, now_ms},
+    exchange::{Exchange, FeedOptions, Path, now_ms},
     oracle::Outcome,
-    server::Server,
     stream::{SINGLE, Stream},
 };
 
@@ -26,9 +27,8 @@ const QUEUED_MAX: usize = 64;
 pub(crate) fn first_address_swallows_syns() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let library = build_shim(directory.path(), SHIM)?;
-    let environment = vec![("LD_PRELOAD".to_owned(), library.display().to_string())];
-    let private = PrivateCluster::start_with(1, KafkaOptions::Shared, environment)?;
-    let server = Server::start(FeedOptions::trades(1))?;
+    let cluster = TestCluster::start_with(1, &[("LD_PRELOAD", library.to_str().unwrap())]);
+    let server = ScriptedServer::start(Exchange::new(FeedOptions::trades(1)));
     let port = server.address.port();
 
     // The kernel drops the SYNs for a listener whose queue is full.
@@ -43,7 +43,7 @@ pub(crate) fn first_address_swallows_syns() -> Result<()> {
 
     let url = format!("ws://two-addresses.test:{port}/primary");
     let created_ms = now_ms();
-    let stream = Stream::create_on(&private.addresses, server, &[SINGLE, CONNECT_TIMEOUT, ("websocket.url", &url)])?;
+    let stream = Stream::create_on(&cluster, server, &[SINGLE, CONNECT_TIMEOUT, ("websocket.url", &url)])?;
     let opened_ms = stream.wait("a connection to the second address", || {
         stream.exchange().current(Path::Primary).map(|connection| connection.opened_ms)
     })?;

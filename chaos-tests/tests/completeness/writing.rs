@@ -3,15 +3,17 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use twinfeed_chaos::harness::{
-    KafkaOptions, TopicReader,
-    kafka_proxy::{Api, KafkaProxy, RequestFault},
-    sleep_for, wait_for,
+use twinfeed_chaos::{
+    harness::{
+        KafkaOptions, TopicReader,
+        kafka_proxy::{Api, KafkaProxy, RequestFault},
+        sleep_for, wait_for,
+    },
+    testing::TestCluster,
 };
 use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 
 use crate::{
-    clusters::{self, PrivateCluster},
     exchange::{Condition, FeedOptions, Path, now_ms},
     oracle::{Gap, Outcome},
     stream::{Keys, ORDINARY_RATE, SINGLE, Stream},
@@ -36,28 +38,28 @@ fn large_trades() -> FeedOptions {
 
 /// The node does not read the feed while its buffer is full, and the server closes the connection meanwhile.
 pub(crate) fn closed_while_blocked() -> Result<()> {
-    let mut private = PrivateCluster::with_own_broker(1)?;
+    let mut cluster = TestCluster::with_own_kafka(KafkaOptions::Own { proxied: false }, 1);
     let keys = [SINGLE, SMALLEST_BUFFER, ("twinfeed.buffer.full", "block"), ("websocket.message.queue.size", "10")];
-    let stream = Stream::flowing(&private.addresses, large_trades(), &keys, ORDINARY_RATE)?;
-    private.broker()?.pause()?;
+    let stream = Stream::flowing(&cluster, large_trades(), &keys, ORDINARY_RATE)?;
+    cluster.kafka().one()?.pause()?;
     stream.wait_event("feed.blocked")?;
     sleep_for(Duration::from_secs(2));
     stream.exchange().set(Path::Primary, Condition::Closing);
     sleep_for(Duration::from_secs(10));
-    private.broker()?.resume()?;
+    cluster.kafka().one()?.resume()?;
     stream.wait_reconnected(Path::Primary, 1)?;
     stream.finish_with_reported_loss().map(drop)
 }
 
 /// A repeated commit request commits some partitions of a later transaction, and the owner dies before it writes the rest.
 pub(crate) fn kill_after_partial_commit() -> Result<()> {
-    let mut private = PrivateCluster::start_with(3, KafkaOptions::Own { proxied: true }, Vec::new())?;
+    let mut cluster = TestCluster::with_own_kafka(KafkaOptions::Own { proxied: true }, 3);
     let keys = [KEYED, &[SINGLE, ("topic.creation.default.partitions", "4")]].concat();
-    let stream = Stream::flowing(&private.addresses, FeedOptions::trades(1), &keys, 200.0)?;
-    let status = commit_in_part(&stream, &private.kafka.proxies[0])?;
-    private.cluster.kill(&status.owner)?;
+    let stream = Stream::flowing(&cluster, FeedOptions::trades(1), &keys, 200.0)?;
+    let status = commit_in_part(&stream, &cluster.kafka().proxies[0])?;
+    cluster.kill(&status.owner)?;
     let killed_ms = now_ms();
-    private.kafka.proxies[0].release();
+    cluster.kafka().proxies[0].release();
     stream.wait_until("a new owner", || stream.status().is_some_and(|now| now.epoch > status.epoch))?;
     let comparison = stream.finish_with_reported_loss()?;
     let before_kill: Vec<_> = comparison.missing.iter().filter(|missing| missing.sent_ms < killed_ms).collect();
@@ -90,20 +92,20 @@ fn commit_in_part(stream: &Stream, proxy: &KafkaProxy) -> Result<ConnectorStatus
 /// All nodes restart, and Kafka does not answer for 4 s while they look for the cursor.
 pub(crate) fn cursor_read_from_stalled_broker() -> Result<()> {
     const NODES: [&str; 3] = ["n1", "n2", "n3"];
-    let mut private = PrivateCluster::with_own_broker(NODES.len())?;
+    let mut cluster = TestCluster::with_own_kafka(KafkaOptions::Own { proxied: false }, NODES.len());
     let keys = [("twinfeed.cursor.field", "/id"), ("twinfeed.cursor.parameter", "cursor")];
-    let stream = Stream::flowing(&private.addresses, FeedOptions::trades(1), &keys, ORDINARY_RATE)?;
+    let stream = Stream::flowing(&cluster, FeedOptions::trades(1), &keys, ORDINARY_RATE)?;
     for node in NODES {
-        private.cluster.kill(node)?;
+        cluster.kill(node)?;
     }
     let earlier_connections = stream.exchange().connections.len();
-    private.broker()?.pause()?;
+    cluster.kafka().one()?.pause()?;
     for node in NODES {
-        private.cluster.start_node(node)?;
+        cluster.start_node(node)?;
     }
-    private.cluster.wait_settled()?;
+    cluster.wait_settled()?;
     sleep_for(Duration::from_secs(4));
-    private.broker()?.resume()?;
+    cluster.kafka().one()?.resume()?;
     stream.wait_progress()?;
     let all_resumed = stream.exchange().connections[earlier_connections..].iter().all(|new| new.cursor.is_some());
     stream.require(all_resumed, "a node connected without the cursor")?;
@@ -113,15 +115,15 @@ pub(crate) fn cursor_read_from_stalled_broker() -> Result<()> {
 /// The buffer overflows for 27 s, during which the notices about that wait in the same buffer.
 pub(crate) fn notices_in_full_buffer(policy: &str) -> Result<()> {
     const GAP_TOPIC: &str = "gaps";
-    let mut private = PrivateCluster::with_own_broker(1)?;
+    let mut cluster = TestCluster::with_own_kafka(KafkaOptions::Own { proxied: false }, 1);
     let keys = [SINGLE, SMALLEST_BUFFER, ("twinfeed.buffer.full", policy), ("twinfeed.gap.topic.name", GAP_TOPIC)];
-    let stream = Stream::flowing(&private.addresses, large_trades(), &keys, ORDINARY_RATE)?;
-    private.broker()?.pause()?;
+    let stream = Stream::flowing(&cluster, large_trades(), &keys, ORDINARY_RATE)?;
+    cluster.kafka().one()?.pause()?;
     stream.wait_event("gap")?;
     sleep_for(Duration::from_secs(27));
-    private.broker()?.resume()?;
+    cluster.kafka().one()?.resume()?;
     let missing = stream.finish_with_reported_loss()?.missing;
-    let mut reader = TopicReader::new(&private.addresses.bootstrap, GAP_TOPIC)?;
+    let mut reader = TopicReader::new(cluster.bootstrap(), GAP_TOPIC)?;
     let mut notices: Vec<Gap> = Vec::new();
     let mut unnoticed = missing.len();
     let waited = stream.wait_until("a notice for every lost message", || {
@@ -134,7 +136,8 @@ pub(crate) fn notices_in_full_buffer(policy: &str) -> Result<()> {
 
 /// An operator corrects a connector that has failed on a message, and restarts it at once.
 pub(crate) fn restart_after_poison_message() -> Result<()> {
-    let stream = Stream::flowing(&clusters::shared()?, FeedOptions::trades(1), KEYED, ORDINARY_RATE)?;
+    let cluster = TestCluster::start(3);
+    let stream = Stream::flowing(&cluster, FeedOptions::trades(1), KEYED, ORDINARY_RATE)?;
     stream.exchange().broadcast("not JSON");
     stream.wait_until("a failed connector", || {
         stream.status().is_some_and(|status| status.state() == ConnectorState::Failed)
@@ -155,11 +158,11 @@ pub(crate) fn restart_after_poison_message() -> Result<()> {
 /// The broker answers questions at once, but takes 3 s for each write of every node.
 pub(crate) fn slow_broker() -> Result<()> {
     const STREAMS: usize = 4;
-    let private = PrivateCluster::start_with(3, KafkaOptions::Own { proxied: true }, Vec::new())?;
-    let start = |_| Stream::flowing(&private.addresses, FeedOptions::trades(1), &[], ORDINARY_RATE);
+    let mut cluster = TestCluster::with_own_kafka(KafkaOptions::Own { proxied: true }, 3);
+    let start = |_| Stream::flowing(&cluster, FeedOptions::trades(1), &[], ORDINARY_RATE);
     let streams: Vec<Stream> = (0..STREAMS).map(start).collect::<Result<_>>()?;
     let slowed_ms = now_ms();
-    let proxy = &private.kafka.proxies[0];
+    let proxy = &cluster.kafka().proxies[0];
     proxy.set(Api::Produce, RequestFault::Hold(Duration::from_secs(3)), u32::MAX);
     sleep_for(Duration::from_secs(30));
     proxy.clear();

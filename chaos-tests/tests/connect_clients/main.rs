@@ -12,11 +12,11 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use libtest_mimic::Arguments;
-use twinfeed_chaos::tier::{MissingRequirement, Tier};
 use twinfeed_chaos::{
-    broker::Broker,
     cache,
-    harness::{Cluster, ClusterOptions, Feed, FeedOptions, Process},
+    harness::{Feed, FeedOptions, Process},
+    testing::TestCluster,
+    tier::{MissingRequirement, Tier},
 };
 
 const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/connect_clients/clients");
@@ -90,13 +90,13 @@ impl Kind {
 }
 
 struct ClientFixture {
-    cluster: Cluster,
+    cluster: TestCluster,
     feed: Feed,
 }
 
 impl ClientFixture {
     fn set() -> Result<Self> {
-        let cluster = Cluster::start(ClusterOptions::new(Broker::shared().bootstrap()))?;
+        let cluster = TestCluster::start(3);
         let options = FeedOptions { rate: Some(50), ..FeedOptions::default() };
         let feed = Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &options)?;
         Ok(Self { cluster, feed })

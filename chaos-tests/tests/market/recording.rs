@@ -3,15 +3,14 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
-    sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 use anyhow::{Result, anyhow, ensure};
 use serde_json::Value;
 use twinfeed_chaos::{
-    broker::Broker,
-    harness::{Cluster, ClusterOptions, sleep_for, wait_for},
+    harness::{Cluster, sleep_for, wait_for},
+    testing::{TestCluster, unique},
 };
 
 use crate::{
@@ -31,7 +30,7 @@ const FAULTS_SHOWN_MAX: usize = 20;
 
 pub(crate) struct Recording {
     size: Size,
-    cluster: Cluster,
+    cluster: TestCluster,
     venue: Venue,
     topic: Topic,
     usage: Usage,
@@ -51,11 +50,9 @@ struct Placed {
 
 impl Recording {
     pub(crate) fn start(size: Size) -> Self {
-        static TOPICS: AtomicUsize = AtomicUsize::new(0);
-        let topic = format!("market-{}-{}", std::process::id(), TOPICS.fetch_add(1, Ordering::Relaxed));
-        let bootstrap = Broker::shared().bootstrap();
+        let topic = unique("market");
         let usage = Usage::start();
-        let cluster = Cluster::start(ClusterOptions::new(bootstrap)).unwrap();
+        let cluster = TestCluster::start(3);
         let venue = Venue::start(&[
             ("symbols", size.symbols),
             ("interval-ms", size.interval_ms),
@@ -154,7 +151,7 @@ impl Recording {
         faults.extend(self.cluster.node_histories().into_iter().flat_map(|it| it.panics.into_iter().chain(it.died)));
         if !faults.is_empty() {
             let shown = faults[..faults.len().min(FAULTS_SHOWN_MAX)].join("\n");
-            self.fail(anyhow!("{} faults, with the gaps {:?}:\n{shown}", faults.len(), self.gaps));
+            panic!("{} faults, with the gaps {:?}:\n{shown}", faults.len(), self.gaps);
         }
         assert!(audit.trades > 0 && audit.updates_compared > 0);
         assert_eq!(statistics["exceeded_limits"], 0);
@@ -306,16 +303,11 @@ impl Recording {
             match attempt(self) {
                 Ok(value) => return value,
                 Err(error) if began.elapsed() > self.size.patience() => {
-                    self.fail(error.context(format!("waited in vain for {what}")))
+                    panic!("waited in vain for {what}: {error:#}")
                 }
                 Err(_) => sleep_for((began.elapsed() / 20).clamp(POLL / 5, POLL * 10)),
             }
         }
-    }
-
-    fn fail(&mut self, error: anyhow::Error) -> ! {
-        self.cluster.keep();
-        panic!("{error:#}\n{:#}", self.cluster.explain(anyhow!("the cluster's state")))
     }
 
     fn log(&self, text: &str) {

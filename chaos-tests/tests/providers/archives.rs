@@ -59,12 +59,12 @@ fn list(messages: impl Iterator<Item = Published>) -> String {
 
 fn wait_published(stream: &Stream, provider: &Provider, count: usize) {
     let until = provider.published().len() + count;
-    stream.wait("more trades", || provider.published().len() >= until);
+    stream.cluster.wait_until("more trades", || provider.published().len() >= until);
 }
 
 fn assert_exact(stream: &Stream, provider: &Provider) {
     let mut published = provider.published();
-    stream.wait("every message", || stream.records().len() >= published.len());
+    stream.cluster.wait_until("every message", || stream.records().len() >= published.len());
     let mut written = stream.values();
     published.sort();
     written.sort();
@@ -110,14 +110,16 @@ fn an_outage_is_filled_by_the_next_owner_and_any_period_on_request() {
     provider.set_down(false);
 
     // The first owner can write only the trades of A, and the gap stays open.
-    stream.wait("the failure", || {
+    stream.cluster.wait_until("the failure", || {
         stream.events("backfill.failed").iter().any(|why| why.contains("B: ") && why.contains("404"))
     });
     let owner = stream.owner();
     assert!(stream.gaps(&owner).is_some_and(|(open, filled)| open > 0 && filled == 0));
     let (_, owner) = stream.kill_owner();
     lacks_b.store(false, Ordering::SeqCst);
-    stream.wait("no open gap", || stream.gaps(&owner).is_some_and(|(open, filled)| open == 0 && filled > 0));
+    stream
+        .cluster
+        .wait_until("no open gap", || stream.gaps(&owner).is_some_and(|(open, filled)| open == 0 && filled > 0));
     trading.stop();
     assert_exact(&stream, &provider);
 
@@ -156,7 +158,7 @@ fn missing_numbers_are_filled_after_all_nodes_were_killed_although_the_archive_r
     let mut stream = Stream::start("by-number", &provider, &keys);
     provider.publish(json!({"s": "QUIET", "n": 1}).to_string(), false);
     let trading = Trading::start(&provider, false);
-    stream.wait("some records", || stream.records().len() > 100);
+    stream.cluster.wait_until("some records", || stream.records().len() > 100);
     let nodes = ["n1", "n2", "n3"];
     nodes.iter().for_each(|node| stream.cluster.kill(node).unwrap());
     // No later number shows that this one is missing.
@@ -164,7 +166,9 @@ fn missing_numbers_are_filled_after_all_nodes_were_killed_although_the_archive_r
     wait_published(&stream, &provider, 300);
     nodes.iter().for_each(|node| stream.cluster.start_node(node).unwrap());
 
-    stream.wait("no open gap", || stream.gaps("n1").is_some_and(|(open, filled)| open == 0 && filled > 0));
+    stream
+        .cluster
+        .wait_until("no open gap", || stream.gaps("n1").is_some_and(|(open, filled)| open == 0 && filled > 0));
     trading.stop();
     assert_exact(&stream, &provider);
     assert!(!stream.events("gap.filled").is_empty());

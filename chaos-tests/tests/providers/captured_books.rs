@@ -193,7 +193,7 @@ fn replay_with_kills(format: Format) {
             }
         });
         for share in [4, 2] {
-            stream.wait("more messages", || provider.published().len() > capture.messages.len() / share);
+            stream.cluster.wait_until("more messages", || provider.published().len() > capture.messages.len() / share);
             let (killed, _) = stream.kill_owner();
             stream.cluster.start_node(&killed).unwrap();
         }
@@ -201,9 +201,9 @@ fn replay_with_kills(format: Format) {
     });
     replay.unwrap();
     let last = capture.messages.last().unwrap().1.clone();
-    stream.wait("the last message", || stream.values().contains(&last));
+    stream.cluster.wait_until("the last message", || stream.values().contains(&last));
     let sent = capture.messages.len();
-    stream.wait("the held messages", || {
+    stream.cluster.wait_until("the held messages", || {
         stream.values().iter().filter(|it| !it.contains(r#""snapshot":"#)).count() >= sent
     });
     assert_eq!(stream.events("gap"), [""; 0]);

@@ -1,41 +1,29 @@
 //! A feed that sends what a test publishes to every open connection, with an HTTP server that the test implements.
 
 use std::{
-    io::{ErrorKind, Read as _, Write as _},
+    io::{Read as _, Write as _},
     net::{TcpListener, TcpStream},
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
+    sync::{Arc, Mutex},
     thread,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{SystemTime, UNIX_EPOCH},
 };
 
-use tokio_tungstenite::tungstenite::{self, Error, Message};
+use twinfeed_chaos::testing::{Broadcast, Link, ScriptedServer};
 
 /// A message with the Unix time in milliseconds at which it was published.
 #[derive(Debug, Clone)]
 pub(crate) struct Published {
     pub(crate) at_ms: u64,
     pub(crate) text: String,
-    /// Only the archive has it.
-    is_withheld: bool,
 }
 
 /// The status line with any headers, and the body.
 pub(crate) type Response = (&'static str, String);
 
 pub(crate) struct Provider {
-    pub(crate) feed: String,
+    pub(crate) feed: ScriptedServer<Broadcast>,
     pub(crate) http: String,
-    shared: Arc<Shared>,
-}
-
-#[derive(Default)]
-struct Shared {
-    published: Mutex<Vec<Published>>,
-    is_down: AtomicBool,
-    connections: AtomicUsize,
+    published: Arc<Mutex<Vec<Published>>>,
 }
 
 pub(crate) fn now_ms() -> u64 {
@@ -66,10 +54,8 @@ impl Provider {
     pub(crate) fn start(
         answer: impl Fn(&str, &dyn Fn() -> Vec<Published>) -> Response + Send + Sync + 'static,
     ) -> Self {
-        let shared = Arc::new(Shared::default());
-        let of_feed = Arc::clone(&shared);
-        let of_http = Arc::clone(&shared);
-        let feed = listen(move |tcp| serve_feed(tcp, &of_feed));
+        let published = Arc::new(Mutex::new(Vec::new()));
+        let of_http = Arc::clone(&published);
         let http = listen(move |mut tcp| {
             let mut head = Vec::new();
             let mut byte = [0];
@@ -78,57 +64,30 @@ impl Provider {
                 head.extend(byte);
             }
             let head = String::from_utf8(head).unwrap();
-            let (status, body) = answer(head.split(' ').nth(1).unwrap(), &|| of_http.published.lock().unwrap().clone());
+            let (status, body) = answer(head.split(' ').nth(1).unwrap(), &|| of_http.lock().unwrap().clone());
             // The node may have been killed.
             let _ = write!(tcp, "HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         });
-        Self { feed: format!("ws://{feed}/"), http: format!("http://{http}"), shared }
+        Self { feed: ScriptedServer::start(Broadcast::default()), http: format!("http://{http}"), published }
     }
 
+    /// Publishes a message. Only the archive gets one that is withheld.
     pub(crate) fn publish(&self, text: String, is_withheld: bool) {
-        self.shared.published.lock().unwrap().push(Published { at_ms: now_ms(), text, is_withheld });
+        let feed = self.feed.script();
+        self.published.lock().unwrap().push(Published { at_ms: now_ms(), text: text.clone() });
+        feed.send((!is_withheld).then_some(text));
     }
 
     pub(crate) fn published(&self) -> Vec<String> {
-        self.shared.published.lock().unwrap().iter().map(|message| message.text.clone()).collect()
+        self.published.lock().unwrap().iter().map(|message| message.text.clone()).collect()
     }
 
     /// Closes all connections to the feed and refuses new ones, or accepts them again.
     pub(crate) fn set_down(&self, is_down: bool) {
-        self.shared.is_down.store(is_down, Ordering::SeqCst);
-    }
-
-    pub(crate) fn connections(&self) -> usize {
-        self.shared.connections.load(Ordering::SeqCst)
-    }
-}
-
-fn serve_feed(tcp: TcpStream, shared: &Shared) {
-    if shared.is_down.load(Ordering::SeqCst) {
-        return;
-    }
-    let mut sent = shared.published.lock().unwrap().len();
-    let Ok(mut socket) = tungstenite::accept(tcp) else { return };
-    socket.get_ref().set_read_timeout(Some(Duration::from_millis(5))).unwrap();
-    socket.get_ref().set_nodelay(true).unwrap();
-    shared.connections.fetch_add(1, Ordering::SeqCst);
-    loop {
-        let ping = match socket.read() {
-            Ok(Message::Ping(_)) => true,
-            Err(Error::Io(error)) if error.kind() == ErrorKind::WouldBlock => false,
-            Ok(_) => false,
-            Err(_) => break,
-        };
-        let new = shared.published.lock().unwrap()[sent..].to_vec();
-        sent += new.len();
-        if shared.is_down.load(Ordering::SeqCst) {
-            break;
-        }
-        let mut texts =
-            new.into_iter().filter(|message| !message.is_withheld).map(|message| Message::text(message.text));
-        if texts.try_for_each(|text| socket.send(text)).is_err() || ping && socket.flush().is_err() {
-            break;
+        let mut feed = self.feed.script();
+        feed.is_refusing = is_down;
+        if is_down {
+            feed.connections.iter().for_each(|connection| connection.set(Link::Dropped));
         }
     }
-    shared.connections.fetch_sub(1, Ordering::SeqCst);
 }

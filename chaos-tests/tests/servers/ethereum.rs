@@ -114,7 +114,7 @@ fn the_topic_equals_the_logs_after_an_outage_of_a_minute_and_a_kill_during_the_f
         (archive.bytes(Way::Up) > asked_bytes).then_some(())
     });
     asked.unwrap_or_else(|error| panic!("{error}\n{}", reader.describe()));
-    reader.kill_owner();
+    reader.cluster.kill_owner(NAME);
     archive.set(Way::Down, Link::default());
     chain.mine(50);
 

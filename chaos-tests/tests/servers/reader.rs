@@ -1,17 +1,13 @@
 //! A cluster that reads one server into a topic of its own.
 
-use std::{
-    collections::BTreeMap,
-    process::Command,
-    sync::atomic::{AtomicUsize, Ordering},
-    time::Duration,
-};
+use std::{collections::BTreeMap, process::Command, time::Duration};
 
 use serde_json::{Value, json};
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Cluster, ClusterOptions, binary, records, sleep_for, wait_for},
+    harness::{binary, records, sleep_for, wait_for},
     port::Port,
+    testing::{TestCluster, unique},
 };
 
 use crate::publisher::{Protocol, Publisher};
@@ -39,18 +35,14 @@ pub(crate) fn recipe(name: &str, keys: &[(&str, &str)]) -> Config {
 }
 
 pub(crate) struct Reader {
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: TestCluster,
     topic: String,
 }
 
 impl Reader {
     /// Starts a cluster whose nodes have these environment variables.
     pub(crate) fn start(environment: &[(&str, &str)]) -> Self {
-        static CLUSTERS: AtomicUsize = AtomicUsize::new(0);
-        let environment = config(environment).into_iter().collect();
-        let options = ClusterOptions { environment, ..ClusterOptions::new(Broker::shared().bootstrap()) };
-        let topic = format!("servers-{}-{}", std::process::id(), CLUSTERS.fetch_add(1, Ordering::Relaxed));
-        Self { cluster: Cluster::start(options).unwrap(), topic }
+        Self { cluster: TestCluster::start_with(3, environment), topic: unique("servers") }
     }
 
     /// Probes the feed while messages are published. Requires the verdict `REDUNDANT`, and returns the advised configuration.
@@ -73,20 +65,12 @@ impl Reader {
         config.insert("kafka.topic".to_owned(), self.topic.clone());
         config.insert("websocket.reconnect.interval.ms".to_owned(), "500".to_owned());
         config.insert("websocket.reconnect.backoff.max.ms".to_owned(), "2000".to_owned());
-        let config: Vec<(&str, String)> = config.iter().map(|(key, value)| (key.as_str(), value.clone())).collect();
-        self.cluster.admin.create(NAME, &config).unwrap();
+        self.cluster.create(NAME, &Vec::from_iter(config));
         self.wait_redundant();
     }
 
     pub(crate) fn wait_redundant(&self) {
         self.cluster.wait_redundant(NAME).unwrap_or_else(|error| panic!("{error}\n{}", self.describe()));
-    }
-
-    /// Kills the connector's owner, and returns its name.
-    pub(crate) fn kill_owner(&mut self) -> String {
-        let owner = self.cluster.admin.connector(NAME).unwrap().status.unwrap().owner;
-        self.cluster.kill(&owner).unwrap();
-        owner
     }
 
     /// Leaves the connections idle, and then publishes while two owners are killed in turn. The idle connections must stay
@@ -103,7 +87,7 @@ impl Reader {
         for _ in 0..2 {
             publisher.wait_messages(MESSAGES_PER_STEP);
             self.wait_redundant();
-            let owner = self.kill_owner();
+            let owner = self.cluster.kill_owner(NAME);
             publisher.wait_messages(MESSAGES_PER_STEP);
             self.cluster.start_node(&owner).unwrap();
             self.cluster.wait_settled().unwrap();

@@ -21,11 +21,11 @@ use anyhow::{Context as _, Result, ensure};
 use browser::{Browser, Screen};
 use libtest_mimic::{Arguments, Trial};
 use serde_json::json;
-use twinfeed_chaos::tier::{MissingRequirement, Tier};
 use twinfeed_chaos::{
-    broker::Broker,
-    harness::{Cluster, ClusterOptions, Feed, FeedOptions, binary},
+    harness::{Cluster, Feed, FeedOptions, binary},
     maven,
+    testing::TestCluster,
+    tier::{MissingRequirement, Tier},
 };
 use twinfeed_proto::admin::TargetState;
 
@@ -57,14 +57,14 @@ const PICTURE_BYTES_MAX: usize = 150_000;
 /// A cluster and a browser on its status page.
 struct PageFixture {
     browser: Browser,
-    cluster: Cluster,
+    cluster: TestCluster,
     feeds: Vec<Feed>,
     axe: String,
 }
 
 impl PageFixture {
     fn begin() -> Result<Self> {
-        let cluster = Cluster::start(ClusterOptions::new(Broker::shared().bootstrap()))?;
+        let cluster = TestCluster::start(3);
         let feed = |rate| {
             let options = FeedOptions { rate: Some(rate), ..FeedOptions::default() };
             Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &options)

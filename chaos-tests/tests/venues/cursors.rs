@@ -5,14 +5,17 @@ mod replaying_server;
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use twinfeed_chaos::harness::{Cluster, sleep_for, wait_for};
+use twinfeed_chaos::{
+    harness::{Cluster, sleep_for, wait_for},
+    testing::TestCluster,
+};
 
 use crate::venues::{STEP_MAX, Venues};
 
 const NAME: &str = "jetstream";
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
-fn running(keys: &[(&str, &str)]) -> (Cluster, Venues) {
+fn running(keys: &[(&str, &str)]) -> (TestCluster, Venues) {
     let (cluster, venues) = Venues::start();
     let mut config = venues.recipe(NAME);
     config.extend(keys.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));

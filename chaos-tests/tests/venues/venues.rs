@@ -1,18 +1,14 @@
 //! A cluster and the imitated venues that it reads.
 
-use std::{
-    collections::BTreeMap,
-    process::Command,
-    sync::atomic::{AtomicUsize, Ordering},
-    time::Duration,
-};
+use std::{collections::BTreeMap, process::Command, time::Duration};
 
 use serde::Deserialize;
 use serde_json::Value;
 use twinfeed_chaos::{
     broker::Broker,
     cache,
-    harness::{Admin, Cluster, ClusterOptions, Process, StoredRecord, http, records, sleep_for, wait_for},
+    harness::{Admin, Cluster, Process, StoredRecord, http, records, sleep_for, wait_for},
+    testing::{TestCluster, unique},
 };
 
 const SERVERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/venues/servers");
@@ -66,8 +62,7 @@ pub(crate) struct Venues {
 }
 
 impl Venues {
-    pub(crate) fn start() -> (Cluster, Self) {
-        static CLUSTERS: AtomicUsize = AtomicUsize::new(0);
+    pub(crate) fn start() -> (TestCluster, Self) {
         // Change the name whenever requirements.txt changes.
         let libraries = cache::filled("venues-python-1", |directory| {
             let mut pip = Command::new("python3");
@@ -79,12 +74,9 @@ impl Venues {
         python.args(["-B", &format!("{SERVERS}/main.py")]).env("PYTHONPATH", libraries.unwrap());
         let mut servers = Process::start("venues", directory.path(), &mut python).unwrap();
         let Started { venues, secrets } = serde_json::from_str(&servers.stdout_line("").unwrap()).unwrap();
-        let options = ClusterOptions {
-            environment: secrets.into_iter().collect(),
-            ..ClusterOptions::new(Broker::shared().bootstrap())
-        };
-        let suffix = format!("-{}-{}", std::process::id(), CLUSTERS.fetch_add(1, Ordering::Relaxed));
-        let cluster = Cluster::start(options).unwrap();
+        let secrets: Vec<_> = secrets.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        let cluster = TestCluster::start_with(3, &secrets);
+        let suffix = unique("");
         let admin = Admin::new(cluster.nodes.iter().map(|node| node.admin.clone()).collect()).unwrap();
         (cluster, Self { admin, all: venues, suffix, _servers: (servers, directory) })
     }

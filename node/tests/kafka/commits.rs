@@ -20,7 +20,7 @@ fn commits_that_are_always_slow_keep_their_producer() {
     proxy.set(Api::EndTxn, RequestFault::Hold(Duration::from_millis(450)), u32::MAX);
     let inits = [0..4, 4..9].map(|numbers| {
         for number in numbers {
-            nodes.feed.send([message(number, 1)]);
+            nodes.feed.script().send([message(number, 1)]);
             nodes.committed("c", number + 1);
         }
         proxy.seen(Api::InitProducerId)

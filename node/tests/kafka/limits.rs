@@ -51,7 +51,7 @@ fn only_the_oversize_record_is_a_dead_letter(nodes: &Nodes, broker: &Broker, is_
         config.extend([("twinfeed.topic.field", "/s"), ("twinfeed.topic.values", &routes)]);
     }
     nodes.connect("c", if is_routed { &other } else { &small }, &config);
-    nodes.feed.send((0..600).map(|number| message(number, if number == 300 { 150_000 } else { 5_000 })));
+    nodes.feed.script().send((0..600).map(|number| message(number, if number == 300 { 150_000 } else { 5_000 })));
     assert_eq!(numbers(&nodes.records(&small, 599)), Vec::from_iter((0..600).filter(|number| *number != 300)));
     let letters = nodes.records(&letters, 1);
     assert_eq!(numbers(&letters), [300]);
@@ -75,14 +75,14 @@ fn an_oversize_record_is_skipped_or_waits_and_a_raised_limit_applies() {
     let [skips, waits] = [(); 2].map(|()| topic(Broker::shared(), &SMALL));
     nodes.connect("skips", &skips, &[]);
     nodes.connect("waits", &waits, &[("errors.tolerance", "none")]);
-    nodes.feed.send([message(0, 10), message(1, 150_000), message(2, 10)]);
+    nodes.feed.script().send([message(0, 10), message(1, 150_000), message(2, 10)]);
     nodes.event("skips", "record.rejected");
-    let failed = nodes.status("waits", "failed", |status| status.state() == ConnectorState::Failed);
+    let failed = nodes.cluster.wait_status("waits", "failed", |status| status.state() == ConnectorState::Failed);
     assert!(failed.message.contains("max.message.bytes"), "{}", failed.message);
     for topic in [&skips, &waits] {
         run(alter(&Target::new(topic, 0), "max.message.bytes", "1000000"));
     }
-    nodes.feed.send([message(3, 150_000)]);
+    nodes.feed.script().send([message(3, 150_000)]);
     assert_eq!(numbers(&nodes.records(&skips, 3)), [0, 2, 3]);
     assert_eq!(numbers(&nodes.records(&waits, 4)), [0, 1, 2, 3]);
 }
@@ -95,7 +95,7 @@ fn only_the_old_timestamp_is_replaced(nodes: &Nodes, broker: &Broker) {
     let usual_ms = wall_ms() - 60_000;
     let at = |number| if number == 2 { usual_ms - 24 * HOUR_MS } else { usual_ms };
     for numbers in [0..5, 5..10] {
-        nodes.feed.send(numbers.clone().map(|number| format!(r#"{{"n":{number},"at":{}}}"#, at(number))));
+        nodes.feed.script().send(numbers.clone().map(|number| format!(r#"{{"n":{number},"at":{}}}"#, at(number))));
         nodes.committed("c", numbers.end);
     }
     let mut times: Vec<u64> = nodes.read(&topic, 0).iter().map(|it| it.timestamp_ms.unwrap_or(0) as u64).collect();
@@ -119,7 +119,10 @@ fn an_event_time_with_an_offset_is_the_same_moment() {
     let nodes = Nodes::one();
     let topic = topic(Broker::shared(), &[("retention.ms", "-1")]);
     nodes.connect("c", &topic, &[("twinfeed.timestamp.field", "/at")]);
-    nodes.feed.send(["2023-11-15T00:13:20+02:00", "2023-11-14T17:13:20-05:00"].map(|at| format!(r#"{{"at":"{at}"}}"#)));
+    nodes
+        .feed
+        .script()
+        .send(["2023-11-15T00:13:20+02:00", "2023-11-14T17:13:20-05:00"].map(|at| format!(r#"{{"at":"{at}"}}"#)));
     let times: Vec<_> = nodes.records(&topic, 2).iter().map(|record| record.timestamp_ms).collect();
     assert_eq!(times, [Some(1_700_000_000_000); 2]);
 }
@@ -131,7 +134,7 @@ fn a_compacted_topic_takes_records_with_keys_and_one_without_is_a_dead_letter() 
     let compacted = topic(Broker::shared(), &[("cleanup.policy", "compact")]);
     let tolerant = [("errors.tolerance", "all"), ("errors.deadletterqueue.topic.name", &letters)];
     nodes.connect("c", &compacted, &[&KEYED[..], &tolerant].concat());
-    nodes.feed.send([message(0, 1), r#"{"s":null,"n":1}"#.to_owned(), message(2, 1)]);
+    nodes.feed.script().send([message(0, 1), r#"{"s":null,"n":1}"#.to_owned(), message(2, 1)]);
     let keys: Vec<_> = nodes.records(&compacted, 2).into_iter().map(|record| record.key.unwrap()).collect();
     assert_eq!(keys, [b"k0", b"k2"]);
     assert_eq!(numbers(&nodes.records(&letters, 1)), [1]);

@@ -1,20 +1,13 @@
 //! Real nodes with a feed that sends what the test says, for behaviour that spans configuration, writer and producer.
 
-use std::{
-    fs::OpenOptions,
-    io::Write as _,
-    net::{SocketAddr, TcpListener, TcpStream},
-    sync::{Arc, Mutex},
-    thread,
-    time::Duration,
-};
+use std::{fs::OpenOptions, io::Write as _, time::Duration};
 
-use tokio_tungstenite::tungstenite::{self, Message, WebSocket};
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Cluster, ClusterEvent, ClusterOptions, wait_for},
+    harness::ClusterEvent,
+    testing::{Broadcast, ScriptedServer, TestCluster},
 };
-use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
+use twinfeed_proto::admin::ConnectorState;
 
 use crate::support::{ConsumedRecord, read_partition};
 
@@ -30,36 +23,6 @@ pub(crate) const KEYED: [(&str, &str); 6] = [
     ("transforms.plain.field", "s"),
 ];
 
-/// A feed server that sends each message to all its clients.
-#[derive(Clone)]
-pub(crate) struct Feed {
-    address: SocketAddr,
-    clients: Arc<Mutex<Vec<WebSocket<TcpStream>>>>,
-}
-
-impl Feed {
-    fn serve() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let feed = Self { address: listener.local_addr().unwrap(), clients: Arc::default() };
-        let clients = Arc::clone(&feed.clients);
-        thread::spawn(move || {
-            for client in listener.incoming().flatten() {
-                // Locked during the handshake, so that a client that counts as connected misses no message.
-                let mut clients = clients.lock().unwrap();
-                clients.extend(tungstenite::accept(client));
-            }
-        });
-        feed
-    }
-
-    pub(crate) fn send(&self, messages: impl IntoIterator<Item = String>) {
-        let messages: Vec<Message> = messages.into_iter().map(Message::text).collect();
-        self.clients.lock().unwrap().retain_mut(|client| {
-            messages.iter().all(|message| client.write(message.clone()).is_ok()) && client.flush().is_ok()
-        });
-    }
-}
-
 /// Returns a JSON message of `bytes` bytes or more, with this number.
 pub(crate) fn message(number: usize, bytes: usize) -> String {
     format!(r#"{{"s":"k{}","n":{number},"pad":"{}"}}"#, number % 7, "x".repeat(bytes))
@@ -73,8 +36,8 @@ pub(crate) fn numbers(records: &[ConsumedRecord]) -> Vec<usize> {
 }
 
 pub(crate) struct Nodes {
-    pub(crate) cluster: Cluster,
-    pub(crate) feed: Feed,
+    pub(crate) cluster: TestCluster,
+    pub(crate) feed: ScriptedServer<Broadcast>,
     /// Kafka's address for the test itself.
     bootstrap: String,
 }
@@ -86,8 +49,8 @@ impl Nodes {
     }
 
     pub(crate) fn start(nodes: usize, bootstrap: &str) -> Self {
-        let cluster = Cluster::start(ClusterOptions { nodes, ..ClusterOptions::new(bootstrap) }).unwrap();
-        Self { cluster, feed: Feed::serve(), bootstrap: bootstrap.to_owned() }
+        let cluster = TestCluster::start_on(bootstrap, nodes, &[]).waiting_at_most(WAIT_MAX);
+        Self { cluster, feed: ScriptedServer::start(Broadcast::default()), bootstrap: bootstrap.to_owned() }
     }
 
     /// Starts nodes that log in at `secured` with these properties. The test reads from `open`.
@@ -105,10 +68,9 @@ impl Nodes {
     }
 
     pub(crate) fn config<'a>(&self, topic: &str, more: &[(&'a str, &str)]) -> Vec<(&'a str, String)> {
-        let url = format!("ws://{}/", self.feed.address);
+        let url = self.feed.url("");
         let redundancy = if self.cluster.nodes.len() == 1 { "single" } else { "dual" };
         let own = [("websocket.url", url.as_str()), ("kafka.topic", topic), ("twinfeed.redundancy", redundancy)];
-        // The feed does not answer pings.
         let own = own.into_iter().chain([("twinfeed.websocket.ping.interval.ms", "0")]);
         own.chain(more.iter().copied()).map(|(key, value)| (key, value.to_owned())).collect()
     }
@@ -116,29 +78,17 @@ impl Nodes {
     /// Creates a connector and waits until it runs.
     pub(crate) fn connect(&self, name: &str, topic: &str, more: &[(&str, &str)]) {
         self.cluster.admin.create(name, &self.config(topic, more)).unwrap();
-        self.status(name, "running", |status| status.state() == ConnectorState::Running && !status.at_risk);
-    }
-
-    pub(crate) fn wait<T>(&self, what: &str, condition: impl FnMut() -> Option<T>) -> T {
-        wait_for(what, WAIT_MAX, condition).unwrap_or_else(|error| panic!("{error}\n{}", self.cluster.log_tail("n1")))
-    }
-
-    pub(crate) fn status(&self, name: &str, what: &str, is_it: impl Fn(&ConnectorStatus) -> bool) -> ConnectorStatus {
-        self.wait(what, || self.cluster.admin.connector(name).ok()?.status.filter(&is_it))
-    }
-
-    pub(crate) fn events(&self, name: &str, kind: &str) -> Vec<ClusterEvent> {
-        let events = self.cluster.admin.events().unwrap().into_iter();
-        events.filter(|event| event.connector == name && event.kind == kind).collect()
+        self.cluster
+            .wait_status(name, "running", |status| status.state() == ConnectorState::Running && !status.at_risk);
     }
 
     pub(crate) fn event(&self, name: &str, kind: &str) -> ClusterEvent {
-        self.wait(kind, || self.events(name, kind).pop())
+        self.cluster.wait(kind, || self.cluster.events(name, kind).pop())
     }
 
     /// Waits until the connector has committed `count` records, dead letters not included.
     pub(crate) fn committed(&self, name: &str, count: usize) {
-        self.status(name, &format!("{count} records"), |status| status.records_committed >= count as u64);
+        self.cluster.wait_status(name, &format!("{count} records"), |status| status.records_committed >= count as u64);
     }
 
     pub(crate) fn read(&self, topic: &str, partition: i32) -> Vec<ConsumedRecord> {
@@ -147,7 +97,8 @@ impl Nodes {
 
     /// Waits until partition 0 holds `count` records, and returns all that it holds.
     pub(crate) fn records(&self, topic: &str, count: usize) -> Vec<ConsumedRecord> {
-        self.wait(&format!("{count} records in {topic}"), || Some(self.read(topic, 0)).filter(|all| all.len() >= count))
+        self.cluster
+            .wait(&format!("{count} records in {topic}"), || Some(self.read(topic, 0)).filter(|all| all.len() >= count))
     }
 }
 

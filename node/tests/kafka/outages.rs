@@ -15,11 +15,12 @@ use twinfeed_chaos::{
         acls::{Login, OPTIONAL_ACLS, PASSWORD, REQUIRED_ACLS},
     },
     harness::sleep_for,
+    testing::{Broadcast, ScriptedServer},
 };
 use twinfeed_node::clock::wall_ms;
 use twinfeed_proto::admin::TargetState;
 
-use crate::nodes::{Feed, Nodes, message, numbers};
+use crate::nodes::{Nodes, message, numbers};
 
 const MESSAGES_PER_SECOND: usize = 200;
 const PADDING_BYTES: usize = 500;
@@ -43,7 +44,7 @@ fn set_quota(broker: &Broker, client: &str, bytes_per_second: f64) {
 }
 
 /// Runs `test` while the feed sends numbered messages, and passes it their count. Returns the final count.
-fn while_sending(feed: &Feed, per_second: usize, test: impl FnOnce(&AtomicUsize)) -> usize {
+fn while_sending(feed: &ScriptedServer<Broadcast>, per_second: usize, test: impl FnOnce(&AtomicUsize)) -> usize {
     struct Stop<'a>(&'a AtomicBool);
     impl Drop for Stop<'_> {
         fn drop(&mut self) {
@@ -57,7 +58,8 @@ fn while_sending(feed: &Feed, per_second: usize, test: impl FnOnce(&AtomicUsize)
         scope.spawn(|| {
             while !is_over.load(Ordering::SeqCst) {
                 let due = began.elapsed().as_millis() as usize * per_second / 1_000;
-                feed.send((sent.swap(due, Ordering::SeqCst)..due).map(|number| message(number, PADDING_BYTES)));
+                feed.script()
+                    .send((sent.swap(due, Ordering::SeqCst)..due).map(|number| message(number, PADDING_BYTES)));
                 sleep_for(Duration::from_millis(20));
             }
         });
@@ -93,7 +95,7 @@ fn a_backlog_drains_at_the_rate_of_the_quota_and_the_status_names_it() {
             for (at, (name, factor)) in QUOTAS.into_iter().enumerate() {
                 let written = nodes.read(name, 0).len();
                 let seconds = resumed.elapsed().as_secs_f64();
-                let status = nodes.status(name, "a status", |_| true);
+                let status = nodes.cluster.wait_status(name, "a status", |_| true);
                 is_named[at] |= status.message.contains("throttles");
                 if !is_drained[at] {
                     shares[at] = (written - before[at]) as f64 / seconds / (factor * feed_rate);
@@ -127,7 +129,7 @@ fn too_few_replicas_of_a_topic_or_of_the_transaction_log_are_named() {
             (1, "__transaction_state has 1 of 3 replicas in sync, fewer than min.insync.replicas=2"),
         ] {
             brokers.kill(broker);
-            nodes.status("c", cause, |status| status.message.contains(cause));
+            nodes.cluster.wait_status("c", cause, |status| status.message.contains(cause));
         }
         [1, 2].into_iter().for_each(|broker| brokers.restart(broker).unwrap());
         brokers.wait_members(3).unwrap();
@@ -147,7 +149,7 @@ fn records_that_a_broker_loses_from_its_log_are_within_a_gap() {
         fs::File::options().write(true).open(directory.join("data/truncated-0/00000000000000000000.log")).unwrap();
     let write = |numbers: std::ops::Range<usize>| {
         let began_ms = wall_ms();
-        nodes.feed.send(numbers.clone().map(|number| message(number, 1)));
+        nodes.feed.script().send(numbers.clone().map(|number| message(number, 1)));
         nodes.committed("c", numbers.end);
         began_ms..=wall_ms()
     };

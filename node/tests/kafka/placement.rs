@@ -25,11 +25,11 @@ fn records_without_a_key_go_where_the_connector_says_and_the_default_is_reported
         nodes.connect(name, &topic, &[("twinfeed.partition", choice)]);
         topic
     });
-    nodes.feed.send((0..8).map(|number| message(number, 1)));
+    nodes.feed.script().send((0..8).map(|number| message(number, 1)));
     choices.iter().for_each(|(name, _)| nodes.committed(name, 8));
     let counts = topics.map(|topic| [0, 1, 2, 3].map(|partition| nodes.read(&topic, partition).len()));
     assert_eq!(counts, [[8, 0, 0, 0], [0, 0, 0, 8], [0, 0, 8, 0], [2, 2, 2, 2]]);
-    assert_eq!(choices.map(|(name, _)| nodes.events(name, "partitions.unused").len()), [1, 0, 0, 0]);
+    assert_eq!(choices.map(|(name, _)| nodes.cluster.events(name, "partitions.unused").len()), [1, 0, 0, 0]);
 }
 
 #[test]
@@ -42,15 +42,15 @@ fn a_deleted_topic_of_a_keyed_or_routed_stream_is_not_created_again_and_its_reco
     let routes = format!(r#"{{"k0":"{routed}"}}"#);
     let routing = [("twinfeed.topic.field", "/s"), ("twinfeed.topic.values", &routes), ("twinfeed.writer", "own")];
     nodes.connect("routed", &own, &routing);
-    nodes.feed.send((0..10).map(|number| message(7 * number, 1)));
+    nodes.feed.script().send((0..10).map(|number| message(7 * number, 1)));
     ["keyed", "routed"].into_iter().for_each(|name| nodes.committed(name, 10));
     // Its producer has never looked the topic up, like that of a stream that has been quiet for long.
     let quiet = topic(3);
     nodes.connect("quiet", &quiet, &[&KEYED[..], &[("twinfeed.writer", "own")]].concat());
     run(delete(&[&keyed, &routed, &quiet]));
-    nodes.feed.send([message(700, 1)]);
+    nodes.feed.script().send([message(700, 1)]);
     for (name, topic) in [("keyed", &keyed), ("routed", &routed), ("quiet", &quiet)] {
-        let failed = nodes.status(name, "failed", |status| status.state() == ConnectorState::Failed);
+        let failed = nodes.cluster.wait_status(name, "failed", |status| status.state() == ConnectorState::Failed);
         assert!(failed.message.contains(topic) && failed.message.contains("create it"), "{}", failed.message);
     }
     run(create(&[keyed, routed.clone()], 3));

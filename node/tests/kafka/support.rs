@@ -1,10 +1,7 @@
 //! Shared helpers: options for the test broker, records, and an independent `read_committed` reader.
 
 use std::{
-    sync::{
-        LazyLock,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 
@@ -19,6 +16,7 @@ use rdkafka::{
     producer::{BaseProducer, BaseRecord, Producer as _},
 };
 use twinfeed_chaos::broker::Broker;
+pub(crate) use twinfeed_chaos::testing::unique;
 use twinfeed_node::{
     kafka::{
         Error, Options, OutRecord, SharedTopicClients, Target, TopicCreation, TopicInfo, ensure_topics,
@@ -47,12 +45,6 @@ pub(crate) fn options() -> Options {
     static TOPICS: LazyLock<SharedTopicClients> = LazyLock::new(SharedTopicClients::default);
     let options = Options::new(ClusterId("test".to_owned()), Broker::shared().bootstrap());
     Options { topics: TOPICS.clone(), ..options }
-}
-
-/// Returns a name that no other test of this run uses, nor an earlier run on the same broker.
-pub(crate) fn unique(name: &str) -> String {
-    static COUNT: AtomicU64 = AtomicU64::new(0);
-    format!("{name}-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed))
 }
 
 pub(crate) fn creation(create: bool) -> TopicCreation {

@@ -93,7 +93,7 @@ async fn an_owner_without_a_standby_loses_nothing_when_its_connections_drop_in_t
     for round in 1..=2 {
         for (path, cut) in [("/a", (round, round - 1)), ("/b", (round, round))] {
             wait_until("covered", || pair.owner().report().local_secondary_covers()).await;
-            pair.feed.drop_connections(path);
+            pair.feed.script().drop_connections(path);
             wait_until("dropped", || ended(&pair) == cut).await;
         }
     }
@@ -121,8 +121,8 @@ async fn a_feed_that_may_block_is_not_read_while_the_buffer_is_full() {
     let mut received = [0; 2];
     for received in &mut received {
         // Wait for one second of the feed, so that frames read earlier are counted.
-        let now = pair.feed.now();
-        wait_until("the feed to advance", || pair.feed.now() > now + 2_000).await;
+        let now = pair.feed.script().now();
+        wait_until("the feed to advance", || pair.feed.script().now() > now + 2_000).await;
         *received = owner.report().frames_received;
     }
     assert!(received[0] > 100 && received[0] == received[1], "{received:?}");
@@ -131,7 +131,7 @@ async fn a_feed_that_may_block_is_not_read_while_the_buffer_is_full() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_exclusive_session_gets_one_subscription_until_the_owner_is_gone() {
-    let mut pair = WriterPair::start_at(Feed::serve_one().await).await;
+    let mut pair = WriterPair::start_at(Feed::with_one_session()).await;
     let stays_away = |report: WriterReport| {
         !report.subscription.connected && report.subscription.last_error.contains("twinfeed.redundancy=single")
     };

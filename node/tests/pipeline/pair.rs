@@ -14,7 +14,10 @@ use rdkafka::{
     consumer::{BaseConsumer, Consumer as _},
 };
 use tokio::sync::{mpsc, watch};
-use twinfeed_chaos::broker::Broker;
+use twinfeed_chaos::{
+    broker::Broker,
+    testing::{ScriptedServer, unique},
+};
 use twinfeed_node::{
     feed::{DialOptions, Subscription},
     kafka::{self, Target, TopicCreation},
@@ -59,7 +62,7 @@ impl RunningWriter {
 }
 
 pub(crate) struct WriterPair {
-    pub(crate) feed: Feed,
+    pub(crate) feed: ScriptedServer<Feed>,
     topic: String,
     /// The epoch of the current assignment, as a linearizable read would return it.
     epoch: Arc<AtomicU64>,
@@ -78,7 +81,7 @@ pub(crate) struct WriterPair {
 impl WriterPair {
     /// Starts an owner at epoch 1 and its standby.
     pub(crate) async fn start() -> Self {
-        Self::start_at(Feed::serve().await).await
+        Self::start_at(Feed::new()).await
     }
 
     pub(crate) async fn start_at(feed: Feed) -> Self {
@@ -86,7 +89,7 @@ impl WriterPair {
         let owner = pair.start_writer(Role::Owner { epoch: Epoch(1) });
         pair.owner = Some(owner);
         // The topic starts with the owner's first frame, and the tests expect every message from the first subscription on.
-        wait_until("the owner to subscribe", || pair.feed.has_subscriber()).await;
+        wait_until("the owner to subscribe", || pair.feed.script().has_subscriber()).await;
         pair.new_standby(1);
         pair
     }
@@ -101,12 +104,12 @@ impl WriterPair {
 
     /// Starts only the feed.
     pub(crate) async fn none() -> Self {
-        Self::none_at(Feed::serve().await)
+        Self::none_at(Feed::new())
     }
 
     fn none_at(feed: Feed) -> Self {
-        static COUNT: AtomicU64 = AtomicU64::new(0);
-        let topic = format!("pipeline-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+        let feed = ScriptedServer::start(feed);
+        let topic = unique("pipeline");
         let supervisor = Supervisor::default();
         Self {
             feed,
@@ -145,8 +148,8 @@ impl WriterPair {
         self.paths += 1;
         let [path, other] = if self.paths % 2 == 1 { ["a", "b"] } else { ["b", "a"] };
         let config = [
-            ("websocket.url", format!("ws://127.0.0.1:{}/{path}", self.feed.port)),
-            ("twinfeed.websocket.secondary.url", format!("ws://127.0.0.1:{}/{other}", self.feed.port)),
+            ("websocket.url", self.feed.url(path)),
+            ("twinfeed.websocket.secondary.url", self.feed.url(other)),
             ("kafka.topic", self.topic.clone()),
             ("websocket.reconnect.interval.ms", "500".to_owned()),
             // While a cold broker delays the owner, subscriptions that end each other would back off to half a minute.
@@ -259,7 +262,7 @@ impl WriterPair {
 
     /// Ends the feed; returns what was sent and what a `read_committed` reader finds.
     pub(crate) async fn finish(self, limit: Duration) -> (BTreeMap<Vec<u8>, i64>, BTreeMap<Vec<u8>, i64>) {
-        let sent = self.feed.finish();
+        let sent = self.feed.script().finish();
         let total: i64 = sent.values().sum();
         let topic = self.topic.clone();
         let bootstrap = Broker::shared().bootstrap().to_owned();

@@ -14,19 +14,19 @@ use std::{
     time::{Duration, Instant},
 };
 
+use differences::Differences;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use twinfeed_chaos::{
     broker::Broker,
     harness::{
-        Cluster, ClusterOptions, Feed, FeedOptions,
+        Feed, FeedOptions,
         connect::Worker,
         http::{self, HttpResponse, Request},
         sleep_for,
     },
+    testing::TestCluster,
 };
-
-use differences::Differences;
 
 /// The feed URL in the recording, at which nothing listens.
 const UNREACHABLE_URL: &str = "ws://127.0.0.1:9/ws";
@@ -143,7 +143,7 @@ fn comparable(value: &Value) -> Value {
 }
 
 struct RestFixture {
-    cluster: Cluster,
+    cluster: TestCluster,
     feed: Feed,
     _dir: tempfile::TempDir,
 }
@@ -155,11 +155,8 @@ impl RestFixture {
         let feed = Feed::start(dir.path(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed).unwrap();
         // The recording's feed was unreachable. This one is up, so that a connector runs, but equally silent.
         feed.silence("a").unwrap();
-        let cluster = Cluster::start(ClusterOptions {
-            environment: vec![("TWINFEED_LOG".to_owned(), "warn".to_owned())],
-            ..ClusterOptions::new(Broker::shared().bootstrap())
-        });
-        Self { cluster: cluster.unwrap(), feed, _dir: dir }
+        let cluster = TestCluster::start_with(3, &[("TWINFEED_LOG", "warn")]);
+        Self { cluster, feed, _dir: dir }
     }
 }
 

@@ -1,27 +1,13 @@
-//! A WebSocket feed server with channels, for the planned change tests. A client subscribes by sending comma-separated
+//! The script of a feed with channels, for the planned change tests. A client subscribes by sending comma-separated
 //! channel names, and gets `{"channel":"a","n":7}` for each of them on every tick while the market is open.
 
-use std::{
-    io::ErrorKind,
-    net::{SocketAddr, TcpListener, TcpStream},
-    sync::{Arc, Mutex, MutexGuard, Weak, mpsc},
-    thread,
-    time::Duration,
-};
+use std::time::{Duration, Instant};
 
-use tokio_tungstenite::tungstenite::{self, Message};
-use twinfeed_chaos::harness::sleep_for;
+use twinfeed_chaos::testing::{Connection, Link, Script};
 
 const CHANNELS: [&str; 3] = ["a", "b", "c"];
-const TICK: Duration = Duration::from_millis(20);
 /// Delay from subscribing to the first message. A client that closes a connection before the next one delivers loses that much.
 const SUBSCRIBING: Duration = Duration::from_millis(300);
-
-/// A running server. Its threads exit when it is dropped.
-pub(crate) struct ChannelServer {
-    address: SocketAddr,
-    market: Arc<Mutex<Market>>,
-}
 
 #[derive(Default)]
 pub(crate) struct Market {
@@ -34,45 +20,45 @@ pub(crate) struct Market {
     pub(crate) ticks: u64,
     /// Oldest first.
     pub(crate) subscribers: Vec<Subscriber>,
-    connections: u64,
+    /// Subscriptions that have yet to take effect.
+    pending: Vec<Subscriber>,
 }
 
 pub(crate) struct Subscriber {
-    id: u64,
-    pub(crate) path: String,
+    pub(crate) connection: Connection,
     pub(crate) channels: String,
-    outbox: mpsc::Sender<String>,
-}
-
-impl ChannelServer {
-    pub(crate) fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.set_nonblocking(true).unwrap();
-        let server = Self { address: listener.local_addr().unwrap(), market: Arc::default() };
-        let weak = Arc::downgrade(&server.market);
-        thread::spawn(move || {
-            while with(&weak, Market::tick).is_some() {
-                while let Ok((stream, _)) = listener.accept() {
-                    let weak = weak.clone();
-                    thread::spawn(move || serve(stream, &weak));
-                }
-                sleep_for(TICK);
-            }
-        });
-        server
-    }
-
-    pub(crate) fn url(&self, path: &str) -> String {
-        format!("ws://{}/{path}", self.address)
-    }
-
-    pub(crate) fn market(&self) -> MutexGuard<'_, Market> {
-        self.market.lock().unwrap()
-    }
+    since: Instant,
 }
 
 impl Market {
+    pub(crate) fn send_to_all(&self, text: &str) {
+        self.subscribers.iter().for_each(|subscriber| subscriber.connection.send(text));
+    }
+}
+
+impl Script for Market {
+    fn open(&mut self, _: Connection) -> Result<(), u16> {
+        Ok(())
+    }
+
+    fn receive(&mut self, connection: &Connection, channels: &str) {
+        self.pending.push(Subscriber {
+            connection: connection.clone(),
+            channels: channels.to_owned(),
+            since: Instant::now(),
+        });
+    }
+
+    fn close(&mut self, connection: &Connection) {
+        self.pending.retain(|subscriber| subscriber.connection != *connection);
+        self.subscribers.retain(|subscriber| subscriber.connection != *connection);
+        if std::mem::take(&mut self.drops_another) && !self.subscribers.is_empty() {
+            self.subscribers.remove(0).connection.set(Link::Dropped);
+        }
+    }
+
     fn tick(&mut self) {
+        self.subscribers.extend(self.pending.extract_if(.., |subscriber| subscriber.since.elapsed() >= SUBSCRIBING));
         if !self.is_open {
             return;
         }
@@ -81,59 +67,10 @@ impl Market {
             let receivers: Vec<_> = self.subscribers.iter().filter(wants).collect();
             for (position, receiver) in receivers.iter().enumerate() {
                 if !self.is_queue || self.ticks as usize % receivers.len() == position {
-                    // A subscriber that has just left is removed by its own thread.
-                    let _ = receiver.outbox.send(format!(r#"{{"channel":"{channel}","n":{}}}"#, self.ticks));
+                    receiver.connection.send(format!(r#"{{"channel":"{channel}","n":{}}}"#, self.ticks));
                 }
             }
         }
         self.ticks += 1;
-    }
-
-    pub(crate) fn send_to_all(&self, text: &str) {
-        self.subscribers.iter().for_each(|subscriber| subscriber.outbox.send(text.to_owned()).unwrap());
-    }
-
-    fn leave(&mut self, id: u64) {
-        self.subscribers.retain(|subscriber| subscriber.id != id);
-        if std::mem::take(&mut self.drops_another) && !self.subscribers.is_empty() {
-            self.subscribers.remove(0);
-        }
-    }
-}
-
-fn with<T>(market: &Weak<Mutex<Market>>, act: impl FnOnce(&mut Market) -> T) -> Option<T> {
-    let market = market.upgrade()?;
-    let mut market = market.lock().ok()?;
-    Some(act(&mut market))
-}
-
-fn serve(stream: TcpStream, market: &Weak<Mutex<Market>>) -> Option<()> {
-    stream.set_nodelay(true).ok()?;
-    let mut head = [0; 64];
-    stream.peek(&mut head).ok()?;
-    let path = String::from_utf8_lossy(&head).split(' ').nth(1)?.to_owned();
-    let mut socket = tungstenite::accept(stream).ok()?;
-    let channels = socket.read().ok()?.into_text().ok()?.to_string();
-    sleep_for(SUBSCRIBING);
-    socket.get_ref().set_read_timeout(Some(Duration::from_millis(5))).ok()?;
-    let (outbox, queued) = mpsc::channel();
-    let id = with(market, |market| {
-        market.connections += 1;
-        market.subscribers.push(Subscriber { id: market.connections, path, channels, outbox });
-        market.connections
-    })?;
-    loop {
-        let is_connected = match queued.try_recv() {
-            Ok(text) => socket.send(Message::text(text)).is_ok(),
-            Err(mpsc::TryRecvError::Disconnected) => return None,
-            Err(mpsc::TryRecvError::Empty) => match socket.read() {
-                Ok(message) => !message.is_close(),
-                Err(tungstenite::Error::Io(error)) => error.kind() == ErrorKind::WouldBlock,
-                Err(_) => false,
-            },
-        };
-        if !is_connected {
-            return with(market, |market| market.leave(id));
-        }
     }
 }

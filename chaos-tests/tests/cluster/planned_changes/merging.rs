@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use twinfeed_chaos::harness::Cluster;
+use twinfeed_chaos::{
+    harness::Cluster,
+    testing::{REBALANCING, TestCluster},
+};
 
 use super::fixture::PlannedChangeFixture;
 
@@ -11,7 +14,7 @@ const OTHERS: usize = 11;
 
 #[test]
 fn slow_writers_merge_on_the_same_connections_and_epochs_and_survive_a_kill_afterwards() {
-    let mut rig = PlannedChangeFixture::idle(&[]);
+    let mut rig = PlannedChangeFixture::idle_on(TestCluster::start_with(3, &[REBALANCING]), &[]);
     let topics: Vec<String> = (0..OTHERS).map(|n| format!("{}-{n}", rig.topic)).collect();
     for topic in &topics {
         let url = rig.server.url("primary");
@@ -19,7 +22,7 @@ fn slow_writers_merge_on_the_same_connections_and_epochs_and_survive_a_kill_afte
         rig.cluster.admin.create(topic, &config.map(|(key, value)| (key, value.to_owned()))).unwrap();
     }
     let redundant_epochs = |rig: &PlannedChangeFixture| -> BTreeMap<String, u64> {
-        rig.wait("redundant streams", || {
+        rig.cluster.wait("redundant streams", || {
             let connectors = rig.cluster.admin.status().ok()?.connectors;
             let is_ready = connectors.iter().all(Cluster::shows_redundant) && connectors.len() == OTHERS + 1;
             is_ready.then(|| connectors.into_iter().filter_map(|it| Some((it.name, it.status?.epoch))).collect())
@@ -29,15 +32,16 @@ fn slow_writers_merge_on_the_same_connections_and_epochs_and_survive_a_kill_afte
         rig.cluster.admin.events().unwrap().into_iter().filter(|event| event.kind == kind).collect()
     };
     let before = redundant_epochs(&rig);
-    rig.wait("all subscribers", || (rig.server.market().subscribers.len() == 2 * (OTHERS + 1)).then_some(()));
-    rig.server.market().is_open = true;
+    rig.cluster.wait("all subscribers", || (rig.server.script().subscribers.len() == 2 * (OTHERS + 1)).then_some(()));
+    rig.server.script().is_open = true;
 
-    let merged = rig.wait("three merges", || Some(events(&rig, "writer.merged")).filter(|events| events.len() >= 3));
+    let merged =
+        rig.cluster.wait("three merges", || Some(events(&rig, "writer.merged")).filter(|events| events.len() >= 3));
     assert_eq!(redundant_epochs(&rig), before);
     assert_eq!(events(&rig, "subscription.opened").len(), 2 * (OTHERS + 1));
 
     rig.cluster.kill(&merged[0].node).unwrap();
-    rig.wait("a takeover", || {
+    rig.cluster.wait("a takeover", || {
         let status = rig.cluster.admin.connector(&merged[0].connector).ok()?.status?;
         (status.owner != merged[0].node && status.records_committed > 0).then_some(())
     });

@@ -5,7 +5,10 @@ mod fixture;
 mod merging;
 mod own_writer;
 
-use twinfeed_chaos::harness::wait_for;
+use twinfeed_chaos::{
+    harness::wait_for,
+    testing::{REBALANCING, TestCluster},
+};
 use twinfeed_proto::admin::ConnectorState;
 
 use self::fixture::{NAME, PlannedChangeFixture};
@@ -21,7 +24,7 @@ fn a_message_that_cannot_be_converted_causes_no_takeover_and_a_kill_then_loses_n
         ("transforms.all.include", "channel,n"),
     ]);
     let before = rig.wait_settled();
-    rig.server.market().send_to_all("no JSON");
+    rig.server.script().send_to_all("no JSON");
     let failed = rig.wait_status("the failure", |status| status.state() == ConnectorState::Failed);
     assert_eq!((&failed.owner, failed.epoch), (&before.owner, before.epoch), "the owner was replaced");
     rig.cluster.kill(&before.owner).unwrap();
@@ -38,14 +41,15 @@ fn a_drain_connects_the_next_standby_before_it_closes_a_connection() {
     for is_owner in [false, true] {
         let before = rig.wait_settled();
         let drained = if is_owner { before.owner } else { before.standby };
-        rig.server.market().drops_another = true;
+        rig.server.script().drops_another = true;
         rig.cluster.admin.drain(&drained).unwrap();
-        rig.wait("the dropped connection", || (!rig.server.market().drops_another).then_some(()));
+        rig.cluster.wait("the dropped connection", || (!rig.server.script().drops_another).then_some(()));
         rig.wait_records();
         rig.wait_settled();
-        let mut paths: Vec<_> = rig.server.market().subscribers.iter().map(|it| it.path.clone()).collect();
+        let mut paths: Vec<_> =
+            rig.server.script().subscribers.iter().map(|it| it.connection.path().to_owned()).collect();
         paths.sort();
-        assert_eq!(paths, ["/primary", "/secondary"]);
+        assert_eq!(paths, ["primary", "secondary"]);
         rig.cluster.admin.undrain(&drained).unwrap();
     }
     rig.assert_exact(&[&rig.topic]);
@@ -54,7 +58,7 @@ fn a_drain_connects_the_next_standby_before_it_closes_a_connection() {
 /// Rebalancing begins a minute after the last change to the set of nodes.
 #[test]
 fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
-    let rig = PlannedChangeFixture::busy(&[]);
+    let rig = PlannedChangeFixture::busy_on(TestCluster::start_with(3, &[REBALANCING]), &[]);
     let before = rig.wait_settled();
     let admin = &rig.cluster.admin;
     let mut names = rig.cluster.nodes.iter().map(|node| &node.name);
@@ -65,12 +69,12 @@ fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
         let config =
             [("websocket.url", "ws://127.0.0.1:1/"), ("kafka.topic", "ballast"), ("twinfeed.redundancy", "single")];
         admin.create(name, &config.map(|(key, value)| (key, value.to_owned()))).unwrap();
-        rig.wait("its owner", || admin.connector(name).ok()?.status.filter(|status| !status.owner.is_empty()));
+        rig.cluster.wait("its owner", || admin.connector(name).ok()?.status.filter(|status| !status.owner.is_empty()));
     }
-    rig.server.market().drops_another = true;
+    rig.server.script().drops_another = true;
     admin.undrain(empty).unwrap();
-    rig.wait("the move and the dropped connection", || (!rig.server.market().drops_another).then_some(()));
-    rig.wait("the event", || rig.events("writer.moved").pop());
+    rig.cluster.wait("the move and the dropped connection", || (!rig.server.script().drops_another).then_some(()));
+    rig.cluster.wait("the event", || rig.events("writer.moved").pop());
     rig.wait_records();
     rig.assert_exact(&[&rig.topic]);
 }
@@ -93,7 +97,7 @@ fn a_topic_changes_without_loss_by_itself_with_a_new_connection_and_just_before_
     rig.wait_records();
     let both = [("kafka.topic", topics[2].clone()), ("twinfeed.commit.interval.ms", "200".to_owned())];
     rig.cluster.admin.configure(NAME, &both).unwrap();
-    rig.wait("the rolling update", || rig.events("changeover.taken").pop());
+    rig.cluster.wait("the rolling update", || rig.events("changeover.taken").pop());
     rig.wait_records();
     let owner = rig.wait_settled().owner;
     rig.set("kafka.topic", &topics[3]);
@@ -107,8 +111,8 @@ fn a_channel_loses_nothing_while_others_are_added_replaced_and_removed() {
     let rig = PlannedChangeFixture::busy(&[]);
     for channels in ["a,b", "a,c", "a"] {
         rig.set(SUBSCRIPTION, channels);
-        rig.wait("both subscriptions to change", || {
-            let changed = rig.server.market().subscribers.iter().filter(|it| it.channels == channels).count();
+        rig.cluster.wait("both subscriptions to change", || {
+            let changed = rig.server.script().subscribers.iter().filter(|it| it.channels == channels).count();
             (changed == 2).then_some(())
         });
         rig.wait_records();
@@ -122,8 +126,8 @@ fn a_channel_loses_nothing_while_others_are_added_replaced_and_removed() {
 fn a_subscription_with_no_channel_in_common_is_applied_with_a_gap() {
     let rig = PlannedChangeFixture::busy(&[]);
     rig.set(SUBSCRIPTION, "b");
-    rig.wait("the rolling update", || rig.events("changeover.forced").pop());
-    rig.wait("the gap", || rig.events("gap").pop());
+    rig.cluster.wait("the rolling update", || rig.events("changeover.forced").pop());
+    rig.cluster.wait("the gap", || rig.events("gap").pop());
     rig.wait_records();
     rig.wait_settled();
     let numbers = rig.finish(&[&rig.topic], "b").concat();
@@ -133,17 +137,17 @@ fn a_subscription_with_no_channel_in_common_is_applied_with_a_gap() {
 #[test]
 fn an_idle_stream_is_ready_and_is_moved_restarted_and_changed_without_a_gap() {
     let mut rig = PlannedChangeFixture::idle(&[]);
-    assert!(rig.wsctl(&["wait", "connector/prices", "--for=ready"]));
+    assert_eq!(rig.cluster.wsctl("n1", None, "wait connector/prices --for=ready").unwrap().0, 0);
     rig.cluster.admin.failover(NAME, "").unwrap();
     let owner = rig.wait_settled().owner;
     assert_eq!(rig.cluster.terminate(&owner).unwrap(), 0);
     rig.wait_status("a new owner", |status| status.owner != owner && status.standby != owner);
     rig.set(SUBSCRIPTION, "a,b");
-    rig.wait("both subscriptions to change", || {
-        (rig.server.market().subscribers.iter().filter(|it| it.channels == "a,b").count() == 2).then_some(())
+    rig.cluster.wait("both subscriptions to change", || {
+        (rig.server.script().subscribers.iter().filter(|it| it.channels == "a,b").count() == 2).then_some(())
     });
     rig.wait_settled();
-    rig.server.market().is_open = true;
+    rig.server.script().is_open = true;
     rig.wait_records();
     rig.assert_exact(&[&rig.topic]);
 }
@@ -153,17 +157,17 @@ fn a_stream_that_resumes_on_an_empty_topic_reports_a_gap_and_a_first_start_does_
     let rig = PlannedChangeFixture::idle(&[]);
     assert_eq!(rig.events("gap"), [""; 0]);
     rig.cluster.admin.pause(NAME).unwrap();
-    rig.wait("the subscriptions to close", || rig.server.market().subscribers.is_empty().then_some(()));
-    rig.server.market().is_open = true;
+    rig.cluster.wait("the subscriptions to close", || rig.server.script().subscribers.is_empty().then_some(()));
+    rig.server.script().is_open = true;
     rig.cluster.admin.resume(NAME).unwrap();
-    rig.wait("the gap", || rig.events("gap").pop());
+    rig.cluster.wait("the gap", || rig.events("gap").pop());
 }
 
 #[test]
 fn the_status_warns_of_a_server_that_gives_each_message_to_one_connection() {
     let rig = PlannedChangeFixture::idle(&[]);
-    rig.server.market().is_queue = true;
-    rig.server.market().is_open = true;
+    rig.server.script().is_queue = true;
+    rig.server.script().is_open = true;
     rig.wait_records();
     let mut messages = Vec::new();
     let warned = wait_for("the warning", std::time::Duration::from_secs(90), || {

@@ -1,11 +1,13 @@
 //! A connector leaves a shared writer while messages flow.
 
+use twinfeed_chaos::testing::TestCluster;
+
 use super::fixture::{NAME, PlannedChangeFixture};
 
 /// Starts a connector with messages flowing, and gives each of its topic's three writers a second connector.
-fn sharing(redundancy: &str) -> PlannedChangeFixture {
+fn sharing(cluster: TestCluster, redundancy: &str) -> PlannedChangeFixture {
     let redundancy = ("twinfeed.redundancy", redundancy);
-    let rig = PlannedChangeFixture::busy(&[redundancy]);
+    let rig = PlannedChangeFixture::busy_on(cluster, &[redundancy]);
     let config = [("websocket.url", "ws://127.0.0.1:1/"), ("kafka.topic", &rig.topic), redundancy];
     for n in 0..5 {
         rig.cluster.admin.create(&format!("other-{n}"), &config.map(|(key, value)| (key, value.to_owned()))).unwrap();
@@ -14,13 +16,13 @@ fn sharing(redundancy: &str) -> PlannedChangeFixture {
 }
 
 fn wait_moved(rig: &PlannedChangeFixture) {
-    rig.wait("its own writer", || rig.events("writer.separated").pop());
+    rig.cluster.wait("its own writer", || rig.events("writer.separated").pop());
     rig.wait_records();
 }
 
 #[test]
 fn a_connector_moves_to_its_own_writer_on_the_same_connections_and_survives_a_kill_there() {
-    let mut rig = sharing("dual");
+    let mut rig = sharing(TestCluster::start(3), "dual");
     let before = rig.wait_settled();
     rig.set("producer.override.compression.type", "zstd");
     wait_moved(&rig);
@@ -34,7 +36,7 @@ fn a_connector_moves_to_its_own_writer_on_the_same_connections_and_survives_a_ki
 
 #[test]
 fn a_connector_with_one_subscription_moves_without_loss_once_its_overrides_can_be_resolved() {
-    let rig = sharing("single");
+    let rig = sharing(TestCluster::start(3), "single");
     rig.set("producer.override.client.id", "${env:TWINFEED_SECRET_UNSET}");
     rig.wait_records();
     rig.wait_status("the note", |now| now.note.contains("still on its shared writer"));
@@ -46,7 +48,7 @@ fn a_connector_with_one_subscription_moves_without_loss_once_its_overrides_can_b
 
 #[test]
 fn an_owner_that_freezes_as_the_move_begins_causes_no_loss_and_no_duplicate() {
-    let rig = sharing("dual");
+    let rig = sharing(TestCluster::with_real_timeouts(3, &[]), "dual");
     let before = rig.wait_settled();
     rig.cluster.admin.configure(NAME, &[("twinfeed.writer", "own".to_owned())]).unwrap();
     rig.cluster.pause(&before.owner).unwrap();

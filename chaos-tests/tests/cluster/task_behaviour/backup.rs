@@ -5,7 +5,8 @@ use std::{fs, net::Ipv4Addr};
 use serde_json::{Value, json};
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Cluster, ClusterOptions, Feed, FeedOptions, Verifier, delete_topic},
+    harness::{Feed, FeedOptions, Verifier, delete_topic},
+    testing::TestCluster,
 };
 use twinfeed_test_databases::Database;
 
@@ -17,16 +18,11 @@ const GAP_SLACK_MS: u64 = 250;
 const FEED_TOKEN: &str = "the-feeds-secret";
 
 /// One Twinfeed cluster, and the admin token that it takes.
-struct Site(Cluster, Option<String>);
+struct Site(TestCluster, Option<String>);
 
 impl Site {
     fn start(nodes: usize, key: &str) -> Self {
-        let environment = vec![("TWINFEED_SECRETS__BACKUP_KEY".to_owned(), key.to_owned())];
-        Self(
-            Cluster::start(ClusterOptions { nodes, environment, ..ClusterOptions::new(Broker::shared().bootstrap()) })
-                .unwrap(),
-            None,
-        )
+        Self(TestCluster::start_with(nodes, &[("TWINFEED_SECRETS__BACKUP_KEY", key)]), None)
     }
 
     #[track_caller]

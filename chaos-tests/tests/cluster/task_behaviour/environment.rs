@@ -1,15 +1,6 @@
 //! What connectors read and write: a directory for files, the shared broker, and a shared PostgreSQL server.
 
-use std::{
-    collections::BTreeMap,
-    fmt::Debug,
-    fs,
-    sync::{
-        LazyLock,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt::Debug, fs, time::Duration};
 
 use rdkafka::{
     ClientConfig, Message as _, Offset, TopicPartitionList,
@@ -19,7 +10,7 @@ use rdkafka::{
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use twinfeed_chaos::{broker::Broker, harness::wait_for};
+use twinfeed_chaos::{broker::Broker, harness::wait_for, testing::unique};
 use twinfeed_test_databases::{Database, Postgres};
 
 /// Timeout of every wait; only a failing test reaches it.
@@ -38,8 +29,7 @@ pub(super) struct Record {
 }
 
 pub(super) fn database() -> Database {
-    static SERVER: LazyLock<Postgres> = LazyLock::new(Postgres::start);
-    SERVER.create_database()
+    Postgres::shared_database()
 }
 
 /// Returns the configuration of a JDBC connector, where `direction` is `Source` or `Sink`.
@@ -56,9 +46,7 @@ pub(super) fn jdbc(direction: &str, database: &Database, keys: &Value) -> Value 
 
 impl Environment {
     pub(super) fn new() -> Self {
-        static CREATED: AtomicU64 = AtomicU64::new(0);
-        let number = CREATED.fetch_add(1, Ordering::Relaxed);
-        Self { files: TempDir::new().unwrap(), prefix: format!("b{}x{number}_", std::process::id()) }
+        Self { files: TempDir::new().unwrap(), prefix: unique("b").replace('-', "") + "_" }
     }
 
     /// Returns a name for a topic or connector that no other test uses.

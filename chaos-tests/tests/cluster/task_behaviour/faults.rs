@@ -98,7 +98,7 @@ fn freeze_inside_copy(fixture: &Fixture, database: &Database, node: &str) {
 #[test]
 #[ignore = "runs in `./dev test ci`"]
 fn a_feed_reaches_its_table_once_through_kills_freezes_and_database_restarts() {
-    let mut fixture = Fixture::start(3);
+    let mut fixture = Fixture::start_with(3, &[("TWINFEED_CLUSTER__DEAD_AFTER", "1500ms")]);
     let server = Postgres::start();
     let database = server.create_database();
     let feed = start_pipeline(&fixture, &database, &json!({}));

@@ -5,17 +5,15 @@ use std::ops::Deref;
 use serde_json::Value;
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{
-        Cluster, ClusterOptions,
-        http::{self, HttpResponse, Request},
-    },
+    harness::http::{self, HttpResponse, Request},
+    testing::{TestCluster, unique},
 };
 use twinfeed_proto::admin::ConnectorStatus;
 
 use super::environment::Environment;
 
 pub(super) struct Fixture {
-    pub(super) cluster: Cluster,
+    pub(super) cluster: TestCluster,
     environment: Environment,
 }
 
@@ -24,14 +22,6 @@ impl Deref for Fixture {
 
     fn deref(&self) -> &Environment {
         &self.environment
-    }
-}
-
-impl Drop for Fixture {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!("{:#}", self.cluster.explain(anyhow::anyhow!("the test has failed")));
-        }
     }
 }
 
@@ -48,10 +38,10 @@ impl Fixture {
     pub(super) fn start_on(bootstrap: &str, nodes: usize, variables: &[(&str, &str)]) -> Self {
         let environment = Environment::new();
         let allowed = environment.files.path().display().to_string();
-        let mut options = ClusterOptions { nodes, ..ClusterOptions::new(bootstrap) };
-        let variables = variables.iter().copied().chain([("TWINFEED_FILES__ALLOW", allowed.as_str())]);
-        options.environment.extend(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        Self { cluster: Cluster::start(options).unwrap(), environment }
+        // The name selects the topic of offsets, in which another test's open transaction would block the sources.
+        let name = unique("tasks");
+        let own = [("TWINFEED_FILES__ALLOW", allowed.as_str()), ("TWINFEED_CLUSTER__NAME", &name)];
+        Self { cluster: TestCluster::start_on(bootstrap, nodes, &[variables, &own].concat()), environment }
     }
 
     pub(super) fn status(&self, connector: &str) -> ConnectorStatus {

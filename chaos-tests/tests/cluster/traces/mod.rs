@@ -11,18 +11,18 @@ use std::{
 use collector::{Collector, KEY, TIMEOUT, attribute};
 use serde_json::json;
 use twinfeed_chaos::{
-    broker::Broker,
     harness::{
-        Cluster, ClusterOptions, Feed, FeedOptions, Process, binary,
+        Cluster, Feed, FeedOptions, Process, binary,
         http::{self, Request},
         wait_for,
     },
+    testing::TestCluster,
 };
 use twinfeed_wire::{Credentials, Protection, TlsFiles};
 
 const SECRET: &str = "canary-of-a-connector";
 
-fn cluster(nodes: usize, collector: &Collector, more: &[(&str, &str)]) -> Cluster {
+fn cluster(nodes: usize, collector: &Collector, more: &[(&str, &str)]) -> TestCluster {
     let endpoint = format!("http://{}", collector.address);
     let headers = format!("x-key={KEY}");
     let usual = [
@@ -30,8 +30,7 @@ fn cluster(nodes: usize, collector: &Collector, more: &[(&str, &str)]) -> Cluste
         ("OTEL_EXPORTER_OTLP_HEADERS", headers.as_str()),
         ("OTEL_BSP_SCHEDULE_DELAY", "100"),
     ];
-    let environment = usual.iter().chain(more).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    Cluster::start(ClusterOptions { nodes, environment, ..ClusterOptions::new(Broker::shared().bootstrap()) }).unwrap()
+    TestCluster::start_with(nodes, &[&usual, more].concat())
 }
 
 /// Starts a feed and a connector with a secret, which writes to a topic of the same name.

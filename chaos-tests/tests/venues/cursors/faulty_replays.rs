@@ -5,10 +5,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Cluster, ClusterOptions, records, wait_for},
+    harness::{Cluster, records, sleep_for, wait_for},
+    testing::{ScriptedServer, TestCluster},
 };
 
-use super::replaying_server::{DISORDERED, EARLY, ENVELOPE, FORGETFUL, ReplayingServer};
+use super::replaying_server::{DISORDERED, EARLY, ENVELOPE, FORGETFUL, Replays};
 use crate::venues::STEP_MAX;
 
 fn topic(name: &str) -> String {
@@ -38,13 +39,13 @@ fn has_gap(cluster: &Cluster, name: &str) -> bool {
 #[test]
 #[ignore = "runs in `./dev test ci`"]
 fn an_outage_is_replayed_exactly_or_reported_and_an_operator_can_set_the_cursor() {
-    let server = ReplayingServer::start();
-    let cluster = Cluster::start(ClusterOptions::new(Broker::shared().bootstrap())).unwrap();
+    let server = ScriptedServer::start(Replays::new());
+    let cluster = TestCluster::start(3);
     let names = [EARLY, DISORDERED, FORGETFUL, ENVELOPE];
     for name in names {
         let mut config = vec![
             ("connector.class", "io.conduktor.connect.websocket.WebSocketSourceConnector".to_owned()),
-            ("websocket.url", format!("ws://{}/{name}", server.address)),
+            ("websocket.url", server.url(name)),
             ("kafka.topic", topic(name)),
             ("websocket.reconnect.interval.ms", "200".to_owned()),
             ("websocket.reconnect.backoff.max.ms", "500".to_owned()),
@@ -55,11 +56,13 @@ fn an_outage_is_replayed_exactly_or_reported_and_an_operator_can_set_the_cursor(
         cluster.admin.create(name, &config).unwrap();
     }
     cluster.wait_all_redundant(names.len(), STEP_MAX).unwrap();
-    let outage_from = server.next_event();
+    let outage_from = server.script().next_event();
     names.iter().for_each(|name| drop(written(name, outage_from)));
 
-    server.have_outage(Duration::from_secs(1));
-    let outage_to = server.next_event();
+    server.script().begin_outage();
+    sleep_for(Duration::from_secs(1));
+    server.script().end_outage();
+    let outage_to = server.script().next_event();
     for name in [EARLY, ENVELOPE] {
         assert_eq!((jumps(&written(name, outage_to)), has_gap(&cluster, name)), (vec![], false), "{name}");
     }
@@ -76,7 +79,7 @@ fn an_outage_is_replayed_exactly_or_reported_and_an_operator_can_set_the_cursor(
     an_operator_sets_the_cursor(&cluster, &server);
 }
 
-fn an_operator_sets_the_cursor(cluster: &Cluster, server: &ReplayingServer) {
+fn an_operator_sets_the_cursor(cluster: &Cluster, server: &ScriptedServer<Replays>) {
     let offsets = |cursor: u64| json!({"offsets": [{"partition": {"connector": FORGETFUL}, "offset": {"cursor": cursor.to_string()}}]});
     let shown = |flags: &str| {
         let (code, text) = cluster.wsctl("n1", None, &format!("connector offsets {FORGETFUL} -o json{flags}")).unwrap();
@@ -88,13 +91,15 @@ fn an_operator_sets_the_cursor(cluster: &Cluster, server: &ReplayingServer) {
     let shows_last = || (shown("") == offsets(*written(FORGETFUL, 0).last()?)).then_some(());
     wait_for("the last record's cursor", STEP_MAX, shows_last).unwrap();
 
-    let cursor = server.next_event() + 50;
+    let cursor = server.script().next_event() + 50;
     let file = cluster.dir().join("offsets.json");
     std::fs::write(&file, offsets(cursor).to_string()).unwrap();
     assert_eq!(shown(&format!(" --alter {}", file.display())), offsets(cursor));
     let before = written(FORGETFUL, 0).len();
-    wait_for("the cursor to be in the past", STEP_MAX, || (server.next_event() > cursor).then_some(())).unwrap();
+    wait_for("the cursor to be in the past", STEP_MAX, || (server.script().next_event() > cursor).then_some(()))
+        .unwrap();
     cluster.admin.resume(FORGETFUL).unwrap();
-    let after = written(FORGETFUL, server.next_event());
+    let resumed_at = server.script().next_event();
+    let after = written(FORGETFUL, resumed_at);
     assert_eq!((after[before], jumps(&after[before..])), (cursor, vec![]));
 }

@@ -16,8 +16,6 @@ use twinfeed_test_databases::{Database, MariaDb, Postgres};
 use twinfeed_transform::{Chain, ChainKind, Encoded};
 
 pub(crate) static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
-static POSTGRES: LazyLock<Postgres> = LazyLock::new(Postgres::start);
-static MARIADB: LazyLock<MariaDb> = LazyLock::new(MariaDb::start);
 
 pub(crate) type Keys<'a> = &'a [(&'a str, &'a str)];
 
@@ -64,8 +62,8 @@ pub(crate) fn servers() -> impl Iterator<Item = Site> {
 impl Site {
     pub(crate) fn new(kind: Kind) -> Self {
         let database = match kind {
-            Kind::Postgres => Some(POSTGRES.create_database()),
-            Kind::MariaDb => Some(MARIADB.create_database()),
+            Kind::Postgres => Some(Postgres::shared_database()),
+            Kind::MariaDb => Some(MariaDb::shared_database()),
             Kind::Sqlite => None,
         };
         Self::of(kind, database)

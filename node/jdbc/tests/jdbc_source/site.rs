@@ -22,8 +22,6 @@ use twinfeed_transform::ConnectRecord;
 
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
-static POSTGRES: LazyLock<Postgres> = LazyLock::new(Postgres::start);
-static MARIADB: LazyLock<MariaDb> = LazyLock::new(MariaDb::start);
 pub(crate) static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,8 +44,8 @@ pub(crate) struct Site {
 impl Site {
     pub(crate) fn new(db: Engine) -> Self {
         let server = match db {
-            Engine::Postgres => Some(POSTGRES.create_database()),
-            Engine::MariaDb => Some(MARIADB.create_database()),
+            Engine::Postgres => Some(Postgres::shared_database()),
+            Engine::MariaDb => Some(MariaDb::shared_database()),
             Engine::Sqlite => None,
         };
         Self::on(db, server)
