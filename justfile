@@ -32,7 +32,7 @@ test TIER="default":
 
 # Checks only the code conventions: layering, size limits and the single task spawner
 layering:
-    cargo test -q -p twinfeed-node --test layering
+    cargo test -q -p twinfeed-node --test integration layering::
 
 doc:
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
@@ -95,7 +95,7 @@ fuzz SECONDS="60" *TARGETS:
 
 # Runs the cases of Autobahn's fuzzing server against a feed session; PYTHON is a Python 2.7 with pip
 autobahn PYTHON="python2.7":
-    TWINFEED_PYTHON2={{PYTHON}} cargo test --workspace --test autobahn
+    TWINFEED_PYTHON2={{PYTHON}} cargo test --workspace --test autobahn -- --include-ignored
 
 # Runs the takeover simulation with more seeds
 simulate SEEDS="10000":

@@ -50,10 +50,15 @@ impl Tier {
         missing: impl FnOnce() -> Option<MissingRequirement> + Send + 'static,
         test: impl FnOnce() -> Result<()> + Send + 'static,
     ) -> Trial {
-        Trial::ignorable_test(name, move || match self.reason_to_ignore(Self::current(), missing)? {
+        let reason = self.reason_to_ignore(Self::current(), missing);
+        // cargo-nextest takes a test that ends without an error for passed, so it must learn from the list which are ignored.
+        let is_listed_as_ignored = env::var_os("NEXTEST").is_some() && matches!(reason, Ok(Some(_)));
+        let run = move || match reason? {
+            Some(reason) if is_listed_as_ignored => Err(format!("this test {reason}").into()),
             Some(reason) => Ok(Completion::ignored_with(reason)),
             None => test().map(|()| Completion::Completed).map_err(|error| format!("{error:#}").into()),
-        })
+        };
+        Trial::ignorable_test(name, run).with_ignored_flag(is_listed_as_ignored)
     }
 
     /// Returns the reason to ignore the test, or an error if it must run and cannot.

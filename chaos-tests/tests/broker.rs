@@ -52,7 +52,7 @@ fn child_with_a_broker() {
 #[test]
 fn no_broker_outlives_a_killed_test() {
     let mut child = Command::new(std::env::current_exe().expect("own path"))
-        .args(["--ignored", "--exact", "child_with_a_broker", "--nocapture"])
+        .args(["--ignored", "--exact", "broker::child_with_a_broker", "--nocapture"])
         .env(CHILD, "1")
         .stdout(Stdio::piped())
         .spawn()

@@ -4,11 +4,11 @@ use std::{
     io::{Read as _, Write as _},
     net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
     path::Path,
-    process::{Command, ExitCode},
+    process::Command,
     time::{Duration, Instant},
 };
 
-use libtest_mimic::Arguments;
+use libtest_mimic::Trial;
 use twinfeed_chaos::{
     harness::{
         firewall::{Direction, DropRule, Peer},
@@ -146,14 +146,14 @@ fn a_proxy_delays_blackholes_and_resets() {
     assert_eq!((proxy.connections(), proxy.resets()), (1, 1));
 }
 
-fn main() -> ExitCode {
+pub(crate) fn trials() -> Vec<Trial> {
     let trial = |name: &str, missing: fn() -> Option<MissingRequirement>, test: fn()| {
-        Tier::Default.trial(name, missing, move || {
+        Tier::Default.trial(format!("network::{name}"), missing, move || {
             test();
             Ok(())
         })
     };
-    let trials = vec![
+    vec![
         trial(
             "a_partition_from_a_service_is_silent_counted_and_spares_other_ports",
             MissingRequirement::root,
@@ -170,6 +170,5 @@ fn main() -> ExitCode {
             the_pid_of_a_command_is_its_programs_own_and_nothing_is_left_behind,
         ),
         trial("a_proxy_delays_blackholes_and_resets", || None, a_proxy_delays_blackholes_and_resets),
-    ];
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    ]
 }

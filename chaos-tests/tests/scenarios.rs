@@ -1,18 +1,18 @@
-//! The guarantee on a real broker: the scenarios of the default and CI tiers, one test each, three at a time. Silences are not checked,
+//! The guarantee on a real broker: the scenarios of the default and CI tiers, one test each. Silences are not checked,
 //! because they are meaningless for a debug build on a busy machine; the full tier runs `chaos all` on a release build for that.
 //! `TWINFEED_RUNS` repeats the faults.
 
-use std::{
-    process::ExitCode,
-    sync::{PoisonError, RwLock},
-};
+use std::sync::{PoisonError, RwLock};
 
 use anyhow::{Result, ensure};
-use libtest_mimic::Arguments;
+use libtest_mimic::Trial;
+use rand::rngs::StdRng;
 use twinfeed_chaos::{
+    fixture::{Fixture, FixtureOptions},
     run::{self, Settings},
-    scenario::Scenario,
+    scenario::{Scale, Scenario, ScenarioInfo},
     scenarios,
+    testing::STEADY_ROLES,
     tier::Tier,
     verdict::Verdict,
 };
@@ -50,7 +50,43 @@ const CI: [&str; 21] = [
 /// A stream that cannot keep up never becomes redundant again after a fault.
 const RATE: u64 = 500;
 
-/// Locked for writing by a scenario that needs the whole machine.
+/// The scenarios in which the cluster must notice a silent node, or must not mistake a node for one. The others have [`STEADY_ROLES`].
+const WITH_REAL_TIMEOUTS: [&str; 9] = [
+    "pause-owner",
+    "zombie-mid-transaction",
+    "isolate-owner-from-peers",
+    "late-end-txn",
+    "clock-jump",
+    "power-cut",
+    "composition",
+    "shared-topic",
+    "hostile-clients",
+];
+
+/// A scenario on nodes with [`STEADY_ROLES`].
+struct Steady<'a>(&'a dyn Scenario);
+
+impl Scenario for Steady<'_> {
+    fn facts(&self) -> ScenarioInfo {
+        self.0.facts()
+    }
+
+    fn stage_at(&self, scale: Scale, seed: u64) -> Result<FixtureOptions> {
+        let mut options = self.0.stage_at(scale, seed)?;
+        options.environment.splice(..0, STEADY_ROLES.iter().map(|(name, value)| ((*name).into(), (*value).into())));
+        Ok(options)
+    }
+
+    fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
+        self.0.fault(fixture, random)
+    }
+
+    fn epilogue(&self, fixture: &mut Fixture) -> Result<()> {
+        self.0.epilogue(fixture)
+    }
+}
+
+/// Locked for writing by a scenario that needs the whole machine. cargo-nextest goes by the `alone` in its name instead.
 static MACHINE: RwLock<()> = RwLock::new(());
 
 /// Fails unless every run passes. An INVALID run is a failure too.
@@ -59,6 +95,7 @@ fn run_scenario(scenario: &dyn Scenario) -> Result<()> {
     let is_exclusive = scenario.facts().is_exclusive(false);
     let _exclusive = is_exclusive.then(|| MACHINE.write().unwrap_or_else(PoisonError::into_inner));
     let _shared = (!is_exclusive).then(|| MACHINE.read().unwrap_or_else(PoisonError::into_inner));
+    let scenario = if WITH_REAL_TIMEOUTS.contains(&scenario.facts().name) { scenario } else { &Steady(scenario) };
     let mut lines = Vec::new();
     let verdict = run::run(scenario, &Settings { runs, rate: RATE, ..Settings::default() }, |result| {
         eprintln!("{}", result.line());
@@ -68,16 +105,18 @@ fn run_scenario(scenario: &dyn Scenario) -> Result<()> {
     Ok(())
 }
 
-fn main() -> Result<ExitCode> {
-    let mut arguments = Arguments::from_args();
-    // A scenario mostly waits, and it shares two cores with the nodes that it drives.
-    arguments.test_threads = arguments.test_threads.or(Some(3));
+pub(crate) fn trials() -> Result<Vec<Trial>> {
     let names = DEFAULT.map(|name| (Tier::Default, name)).into_iter().chain(CI.map(|name| (Tier::Ci, name)));
     let mut scenarios = names.map(|(tier, name)| Ok((tier, scenarios::find(name)?))).collect::<Result<Vec<_>>>()?;
     // Exclusive scenarios run last, so that no other waits for them.
     scenarios.sort_by_key(|(_, scenario)| scenario.facts().is_exclusive(false));
     let trial = |(tier, scenario): (Tier, &'static dyn Scenario)| {
-        tier.trial(scenario.facts().name, move || scenario.facts().missing(), move || run_scenario(scenario))
+        let group = if scenario.facts().is_exclusive(false) { "alone::" } else { "" };
+        tier.trial(
+            format!("scenarios::{group}{}", scenario.facts().name),
+            move || scenario.facts().missing(),
+            move || run_scenario(scenario),
+        )
     };
-    Ok(libtest_mimic::run(&arguments, scenarios.into_iter().map(trial).collect()).exit_code())
+    Ok(scenarios.into_iter().map(trial).collect())
 }

@@ -1,9 +1,7 @@
 //! The suite's self-test, one test per seeded bug: a scenario must fail on nodes that have it. `chaos self-test` prints details.
 
-use std::process::ExitCode;
-
 use anyhow::{Result, ensure};
-use libtest_mimic::Arguments;
+use libtest_mimic::Trial;
 use twinfeed_chaos::{
     self_test,
     tier::{MissingRequirement, Tier},
@@ -20,11 +18,7 @@ fn notice(bug: &str) -> Result<()> {
     Ok(())
 }
 
-fn main() -> ExitCode {
-    let mut arguments = Arguments::from_args();
-    // A scenario mostly waits, and it shares two cores with the nodes that it drives.
-    arguments.test_threads = arguments.test_threads.or(Some(2));
-    let trial = |bug| Tier::Full.trial(format!("{bug} is noticed"), MissingRequirement::root, move || notice(bug));
-    let trials = self_test::bugs().map(trial).collect();
-    libtest_mimic::run(&arguments, trials).exit_code()
+pub(crate) fn trials() -> Vec<Trial> {
+    let trial = |bug| Tier::Full.trial(format!("self_test::{bug}"), MissingRequirement::root, move || notice(bug));
+    self_test::bugs().map(trial).collect()
 }

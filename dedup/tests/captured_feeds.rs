@@ -6,7 +6,7 @@
 
 use std::{collections::HashMap, path::Path, process::ExitCode};
 
-use libtest_mimic::{Arguments, Completion, Trial};
+use libtest_mimic::{Arguments, Trial};
 use twinfeed_dedup::{Fingerprint, Frame, FrameKind, Merge, MergeOptions, Notice, SubscriptionId};
 
 /// Lags of the second connection behind the first, in frames. Neither the size nor the sign of the skew may matter.
@@ -105,14 +105,13 @@ fn assert_output_equals_input(name: &str, capture: &str) {
 /// The captures are third-party data, and so are in `../shared/feeds` beside the repository: `unix_time<TAB>payload` on each line.
 fn main() -> ExitCode {
     let trial = |name: &'static str| {
-        Trial::ignorable_test(name, move || {
-            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../shared/feeds/{name}.tsv"));
-            if !path.exists() {
-                return Ok(Completion::ignored_with(format!("needs {}", path.display())));
-            }
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../shared/feeds/{name}.tsv"));
+        let is_missing = !path.exists();
+        let test = move || {
             assert_output_equals_input(name, &std::fs::read_to_string(path)?);
-            Ok(Completion::Completed)
-        })
+            Ok(())
+        };
+        Trial::test(name, test).with_ignored_flag(is_missing)
     };
     let captures = ["bitmex", "kraken", "coinbase", "binance-delivery", "bybit", "deribit", "bitstamp"];
     libtest_mimic::run(&Arguments::from_args(), captures.map(trial).into()).exit_code()

@@ -3,6 +3,8 @@
 #![no_main]
 #![allow(unsafe_code, reason = "libFuzzer calls the target through a C symbol")]
 
+#[path = "../websocket/tests/feed/kit.rs"]
+mod kit;
 mod targets;
 
 use std::{env, sync::OnceLock};

@@ -2,15 +2,12 @@
 
 #![allow(clippy::disallowed_methods, reason = "the websocket target runs its session on its own runtime")]
 
-#[path = "../websocket/tests/feed/kit.rs"]
-mod kit;
 #[path = "registry.rs"]
 mod registry;
 
 use std::{cell::RefCell, collections::BTreeMap, fs, net::Ipv4Addr, sync::Arc};
 
 use bytes::Bytes;
-use kit::{GOOD_ANSWER, answer_upgrade, request_head, subscription};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
@@ -26,6 +23,8 @@ use twinfeed_node::{
     raft, relay,
 };
 use twinfeed_transform::{Chain, Message};
+
+use crate::kit::{GOOD_ANSWER, answer_upgrade, request_head, subscription};
 
 type Target = fn(&[u8]);
 

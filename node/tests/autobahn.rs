@@ -20,7 +20,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use futures_util::{FutureExt, StreamExt};
 use kit::{DEADLINE, Feed, listen, request_head};
-use libtest_mimic::{Arguments, Completion, Trial};
+use libtest_mimic::{Arguments, Trial};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -210,13 +210,10 @@ fn main() -> ExitCode {
     let mut pip = Command::new(&python);
     pip.args(["-m", "pip", "--version"]).stdout(Stdio::null()).stderr(Stdio::null());
     let is_there = pip.status().is_ok_and(|status| status.success());
-    let trial = Trial::ignorable_test("every_case_of_autobahn_ends_well", move || {
-        if !is_there {
-            return Ok(Completion::ignored_with(format!("needs {python} with pip")));
-        }
+    let trial = Trial::test("every_case_of_autobahn_ends_well", move || {
         let runtime = tokio::runtime::Runtime::new()?;
         runtime.block_on(every_case_of_autobahn_ends_well(&python)).map_err(|error| format!("{error:#}"))?;
-        Ok(Completion::Completed)
+        Ok(())
     });
-    libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit_code()
+    libtest_mimic::run(&Arguments::from_args(), vec![trial.with_ignored_flag(!is_there)]).exit_code()
 }

@@ -1,10 +1,6 @@
 //! Consistency of the documentation with the code: docs/operations.md explains every alert and event, docs/metrics.md
 //! every metric, and the metrics, files and tests that pages name exist.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
-mod released;
-
 use std::{collections::BTreeSet, fs, path::Path};
 
 const METRICS: &str = include_str!("metrics.golden");
@@ -91,15 +87,15 @@ fn every_event_is_explained() {
     assert!(unexplained.is_empty(), "docs/operations.md does not explain the events {unexplained:?}");
 }
 
-/// Each file that docs/architecture.md names must exist, relative to the root or to node/src.
+/// Each file that docs/architecture.md names or links must exist.
 #[test]
-fn every_file_of_the_two_paths_exists() {
+fn every_file_of_the_architecture_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let architecture = fs::read_to_string(root.join("docs/architecture.md")).unwrap();
     let files: Vec<&str> =
-        architecture.split('`').filter(|word| word.ends_with(".rs") && !word.contains(' ')).collect();
+        architecture.split(['`', '(', ')']).filter(|word| word.ends_with(".rs") && !word.contains(' ')).collect();
     assert!(files.len() > 12, "{files:?}");
-    let exists = |file: &str| root.join(file).is_file() || root.join("node/src").join(file).is_file();
+    let exists = |file: &str| root.join(file).is_file() || root.join("docs").join(file).is_file();
     let missing: Vec<_> = files.iter().filter(|file| !exists(file)).collect();
     assert!(missing.is_empty(), "docs/architecture.md names files that do not exist: {missing:?}");
 }

@@ -1,7 +1,5 @@
 //! The HTTP listener over real sockets: metrics in both formats, probes that change state, bounded connections.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},

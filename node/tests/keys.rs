@@ -1,8 +1,6 @@
 //! Maps every connector and node key to the test that shows its effect. Fails if a key has no test, if the test no
 //! longer exists, or if it does not mention the key.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 use std::{collections::BTreeSet, fs, path::Path};
 
 use twinfeed_node::{config, model::classes::WEBSOCKET_CLASS};

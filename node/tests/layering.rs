@@ -1,8 +1,6 @@
 //! Checks the project's conventions: allowed imports, modules that must not read the clock, where tasks are spawned, and
 //! file and function lengths. Reads the workspace's sources as text, relying on rustfmt's layout.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -454,6 +452,25 @@ fn the_files_in_the_table_of_a_crate_exist() {
     }
     let missing: Vec<_> = named.iter().filter(|path| !path.exists()).collect();
     assert!(named.len() > 100 && missing.is_empty(), "of {} files, these do not exist: {missing:#?}", named.len());
+}
+
+/// A crate with one executable of tests turns off Cargo's search for them, so a new file would silently not run.
+#[test]
+fn every_file_of_tests_is_compiled() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let sources = workspace();
+    for package in sources.iter().filter_map(|source| source.path.strip_suffix("/tests/integration.rs")) {
+        let manifest = fs::read_to_string(root.join(package).join("Cargo.toml")).unwrap();
+        let directory = format!("{package}/tests/");
+        let files = || sources.iter().filter_map(|source| Some((source.path.strip_prefix(&directory)?, &source.text)));
+        for name in files().map(|(path, _)| path.split(['/', '.']).next().unwrap()) {
+            let is_module = files().any(|(path, text)| !path.contains('/') && text.contains(&format!("\nmod {name};")));
+            assert!(
+                is_module || manifest.contains(&format!("[[test]]\nname = \"{name}\"")),
+                "add `mod {name};` to {directory}integration.rs"
+            );
+        }
+    }
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! The relay over the wire: what ends a session, and which side learns the reason.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use tokio::{

@@ -8,6 +8,8 @@
 #![forbid(unsafe_code)]
 
 mod database;
+#[doc(hidden)]
+pub mod evidence;
 mod mariadb;
 mod pgbouncer;
 mod postgres;

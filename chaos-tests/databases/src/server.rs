@@ -128,6 +128,7 @@ impl Server {
     /// Returns the log if the server ends instead of becoming ready.
     fn launch(&self) -> Result<(), String> {
         let log = fs::File::create(self.workspace.path("log")).expect("the temporary directory is writable");
+        crate::evidence::keep_log(&self.workspace.path("log"));
         let mut command = (self.product.command)(&self.workspace, self.port);
         command.stdout(log.try_clone().expect("a free descriptor")).stderr(log);
         let mut child = command.spawn().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));

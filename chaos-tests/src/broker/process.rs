@@ -11,6 +11,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use twinfeed_test_databases::evidence;
 
 use super::{Error, process, software::KafkaInstall};
 
@@ -59,6 +60,9 @@ impl BrokerProcess {
         let directory = tempfile::Builder::new().prefix("twinfeed-broker-").tempdir().map_err(process("prepare"))?;
         let file = directory.path().join("server.properties");
         fs::write(file, properties(directory.path())?).map_err(process("prepare"))?;
+        let log = directory.path().join("broker.log");
+        fs::write(&log, "").map_err(process("prepare"))?;
+        evidence::keep_log(&log);
         software.format(directory.path(), node, credentials)?;
         Ok(Self { software: software.clone(), directory, running: None })
     }

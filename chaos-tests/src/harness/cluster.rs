@@ -13,6 +13,7 @@ use anyhow::{Context as _, Result};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use twinfeed_proto::admin::{Connector, ConnectorState, ConnectorStatus};
+use twinfeed_test_databases::evidence;
 
 use super::{
     admin::Admin,
@@ -111,7 +112,7 @@ impl Node {
 }
 
 /// Nodes `n1`, `n2`, … with an admin client of all of them. Dropping it stops them and removes their data. After
-/// `keep`, or with `TWINFEED_KEEP=1`, data and logs are kept and their path is printed.
+/// `keep` or a panic, or with `TWINFEED_KEEP=1`, data and logs are kept and their path is printed.
 #[derive(Debug)]
 pub struct Cluster {
     pub nodes: Vec<Node>,
@@ -129,7 +130,11 @@ impl Cluster {
     pub fn start(options: ClusterOptions) -> Result<Self> {
         let count = options.nodes;
         let bootstrap = &options.bootstrap;
-        let dir = tempfile::Builder::new().prefix("twinfeed-cluster-").tempdir()?;
+        let evidence = evidence::directory();
+        let dir = tempfile::Builder::new()
+            .prefix("twinfeed-cluster-")
+            .disable_cleanup(evidence.is_some())
+            .tempdir_in(evidence.unwrap_or_else(std::env::temp_dir))?;
         let mut ports = Vec::new();
         let addresses = match &options.network {
             Some(network) => {
@@ -437,7 +442,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.nodes.clear();
-        if (self.keep || std::env::var_os("TWINFEED_KEEP").is_some())
+        if (self.keep || std::thread::panicking() || std::env::var_os("TWINFEED_KEEP").is_some())
             && let Some(dir) = self.dir.take()
         {
             eprintln!("kept {}", dir.keep().display());

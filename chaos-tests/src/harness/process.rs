@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
+use twinfeed_test_databases::evidence;
 
 use super::faults::{self, FAULTY_NODE};
 
@@ -30,6 +31,7 @@ impl Process {
         let log = dir.join(format!("{name}.log"));
         let file =
             File::options().create(true).append(true).open(&log).with_context(|| format!("{}", log.display()))?;
+        evidence::keep_log(&log);
         let child = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

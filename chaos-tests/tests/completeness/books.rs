@@ -3,7 +3,7 @@
 use anyhow::Result;
 use twinfeed_chaos::testing::TestCluster;
 
-use crate::{
+use crate::completeness::{
     exchange::{FeedOptions, Path, now_ms},
     oracle::Outcome,
     stream::{ACKNOWLEDGED, SUBSCRIPTIONS_KEY, Stream},

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use twinfeed_chaos::{harness::sleep_for, testing::TestCluster};
 
-use crate::{
+use crate::completeness::{
     exchange::{Condition, FeedOptions, Path},
     oracle::Outcome,
     stream::{Keys, ORDINARY_RATE, SINGLE, Stream},

@@ -8,7 +8,7 @@ use twinfeed_chaos::{
     testing::TestCluster,
 };
 
-use crate::{
+use crate::completeness::{
     exchange::{FeedOptions, Path},
     oracle::Outcome,
     stream::{Keys, ORDINARY_RATE, SEQUENCE_MODE, Stream},

@@ -8,7 +8,7 @@ use std::{
 use serde::Deserialize;
 use twinfeed_chaos::harness::{ClusterEvent, CompletenessClaims, LATENCY_SLACK_MS, StoredRecord};
 
-use crate::exchange::Exchange;
+use crate::completeness::exchange::Exchange;
 
 /// Number of items that a description lists.
 const LISTED_MAX: usize = 6;

@@ -8,7 +8,7 @@ use twinfeed_chaos::{
     testing::{ScriptedServer, TestCluster},
 };
 
-use crate::{
+use crate::completeness::{
     exchange::{Exchange, FeedOptions, now_ms},
     oracle::Outcome,
     stream::{ACKNOWLEDGED, Keys, SEQUENCE_MODE, Stream},

@@ -13,7 +13,7 @@ use twinfeed_chaos::{
 };
 use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 
-use crate::{
+use crate::completeness::{
     exchange::{ALL_SYMBOLS, Condition, Exchange, FeedOptions, Path, now_ms},
     oracle::{Comparison, Gap, Outcome, Topic},
 };

@@ -13,7 +13,7 @@ use twinfeed_chaos::{
     testing::{ScriptedServer, TestCluster},
 };
 
-use crate::{
+use crate::completeness::{
     exchange::{Exchange, FeedOptions, Path, now_ms},
     oracle::Outcome,
     stream::{SINGLE, Stream},

@@ -13,7 +13,7 @@ use twinfeed_chaos::{
 };
 use twinfeed_proto::admin::{ConnectorState, ConnectorStatus};
 
-use crate::{
+use crate::completeness::{
     exchange::{Condition, FeedOptions, Path, now_ms},
     oracle::{Gap, Outcome},
     stream::{Keys, ORDINARY_RATE, SINGLE, Stream},

@@ -13,7 +13,7 @@ use twinfeed_chaos::{
     testing::{TestCluster, unique},
 };
 
-use crate::{
+use crate::market::{
     audit::{Audit, Expected},
     size::Size,
     topic::Topic,

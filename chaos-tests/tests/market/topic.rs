@@ -10,7 +10,7 @@ use twinfeed_chaos::{
     harness::{StoredRecord, TopicReader},
 };
 
-use crate::audit::Entry;
+use crate::market::audit::Entry;
 
 /// The place of the stream's id in the header `tf`.
 const STREAM_AT: std::ops::Range<usize> = 61..69;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::{Message, WebSocket, client};
 use twinfeed_chaos::harness::wait_for;
 
-use crate::{audit::Book, venue::Venue};
+use crate::market::{audit::Book, venue::Venue};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -11,7 +11,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::providers::{
     provider::{Provider, Published, Response, now_ms, parameter},
     stream::Stream,
 };

@@ -6,7 +6,7 @@ use twinfeed_chaos::{
     testing::{TestCluster, unique},
 };
 
-use crate::provider::Provider;
+use crate::providers::provider::Provider;
 
 pub(crate) struct Stream {
     pub(crate) cluster: TestCluster,

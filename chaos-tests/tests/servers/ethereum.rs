@@ -16,7 +16,7 @@ use twinfeed_chaos::{
     port::Port,
 };
 
-use crate::{
+use crate::servers::{
     programs,
     reader::{NAME, Reader, STEP_MAX, recipe},
 };

@@ -2,7 +2,7 @@
 
 use twinfeed_chaos::port::Port;
 
-use crate::{
+use crate::servers::{
     programs,
     publisher::Protocol,
     reader::{Reader, config},

@@ -2,7 +2,7 @@
 
 use twinfeed_chaos::{harness::Process, port::Port};
 
-use crate::{
+use crate::servers::{
     programs,
     publisher::Protocol,
     reader::{Reader, config, recipe},

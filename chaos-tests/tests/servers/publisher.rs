@@ -16,7 +16,7 @@ use twinfeed_chaos::{
     port::Port,
 };
 
-use crate::reader::STEP_MAX;
+use crate::servers::reader::STEP_MAX;
 
 const BURST_INTERVAL: Duration = Duration::from_millis(40);
 const BURST_MESSAGES_MAX: usize = 7;

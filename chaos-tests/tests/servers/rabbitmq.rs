@@ -8,7 +8,7 @@ use std::{
 use serde_json::json;
 use twinfeed_chaos::{harness::Process, port::Port};
 
-use crate::{
+use crate::servers::{
     programs,
     publisher::Protocol,
     reader::{Reader, config},

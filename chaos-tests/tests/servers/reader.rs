@@ -10,7 +10,7 @@ use twinfeed_chaos::{
     testing::{TestCluster, unique},
 };
 
-use crate::publisher::{Protocol, Publisher};
+use crate::servers::publisher::{Protocol, Publisher};
 
 const RECIPES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/examples/feeds");
 pub(crate) const NAME: &str = "feed";

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use twinfeed_chaos::port::Port;
 
-use crate::{
+use crate::servers::{
     programs::{self, NODE_FILES},
     publisher::Protocol,
     reader::{Reader, config},

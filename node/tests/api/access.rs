@@ -32,7 +32,7 @@ use twinfeed_proto::admin::{
     connector_service_client::ConnectorServiceClient,
 };
 
-use crate::kit::{Node, request, uuid};
+use crate::api::kit::{Node, request, uuid};
 
 pub(crate) const ROOT: &str = "root-secret-of-this-test-0123456789";
 

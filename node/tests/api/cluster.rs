@@ -9,7 +9,7 @@ use twinfeed_proto::admin::{
     SetLogLevelRequest, StreamEventsRequest, UpgradeClusterRequest,
 };
 
-use crate::kit::{Node, refused, uuid};
+use crate::api::kit::{Node, refused, uuid};
 
 fn event(epoch: u64, connector: &str) -> Event {
     Event {

@@ -15,7 +15,7 @@ use twinfeed_proto::admin::{
     StopConnectorRequest, TargetState, UpdateConnectorRequest, WatchConnectorsRequest, watch_connectors_response::Kind,
 };
 
-use crate::kit::{Node, config, healthy, refused, request, uuid};
+use crate::api::kit::{Node, config, healthy, refused, request, uuid};
 
 fn get(name: &str) -> GetConnectorRequest {
     GetConnectorRequest { name: name.into() }

@@ -8,7 +8,7 @@ use twinfeed_proto::admin::{
     CreateConnectorRequest, DeleteConnectorRequest, PauseConnectorRequest, UpdateConnectorRequest,
 };
 
-use crate::{
+use crate::api::{
     kit::{Node, refused, request},
     rest::{CLASS, send},
 };

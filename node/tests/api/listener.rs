@@ -9,7 +9,7 @@ use tonic_reflection::pb::{v1, v1alpha};
 use twinfeed_node::api::Limits;
 use twinfeed_proto::admin::StreamEventsRequest;
 
-use crate::kit::{Node, request};
+use crate::api::kit::{Node, request};
 
 #[tokio::test]
 async fn health_follows_the_leader() {

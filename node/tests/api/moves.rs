@@ -12,7 +12,7 @@ use twinfeed_proto::admin::{
     UndrainNodeRequest,
 };
 
-use crate::kit::{Node, config, healthy, refused, request};
+use crate::api::kit::{Node, config, healthy, refused, request};
 
 const OTHER: NodeId = 2;
 

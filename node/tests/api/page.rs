@@ -4,7 +4,7 @@ use serde_json::Value;
 use twinfeed_node::model::report::{Role as WriterRole, WriterReport};
 use twinfeed_proto::admin::Role;
 
-use crate::{
+use crate::api::{
     access::{ROOT, create_token, http, protected},
     kit::{Node, healthy, request},
 };

@@ -6,7 +6,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::kit::Node;
+use crate::api::kit::Node;
 
 pub(crate) const CLASS: &str = "WebSocketSourceConnector";
 

@@ -8,7 +8,7 @@ use twinfeed_proto::admin::{
     CreateConnectorRequest, Effect, GetConnectorRequest, UpdateConnectorRequest, UpdateConnectorResponse,
 };
 
-use crate::{
+use crate::api::{
     access::http,
     kit::{Node, config, refused, request},
 };

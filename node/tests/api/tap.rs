@@ -5,7 +5,7 @@ use tonic::Code;
 use twinfeed_node::model::frame::{Frame, FrameKind};
 use twinfeed_proto::admin::TapConnectorRequest;
 
-use crate::kit::{Node, refused};
+use crate::api::kit::{Node, refused};
 
 fn frame(payload: impl Into<Bytes>) -> Frame {
     Frame { kind: FrameKind::Text, payload: payload.into(), received_at_ns: 1_700_000_000_000_000_007 }

@@ -11,7 +11,7 @@ use twinfeed_node::{
     model::ids::ClusterId,
 };
 
-use crate::{
+use crate::kafka::{
     single::{FencedProducer, TailReader},
     support::{STREAM, creation, ensure_topic, records, unique},
 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use twinfeed_chaos::harness::kafka_proxy::{Api, RequestFault};
 use twinfeed_node::kafka::{Error, Options, Target};
 
-use crate::{
+use crate::kafka::{
     nodes::{Nodes, message, numbers, run},
     recovery::proxied,
     single::FencedProducer,

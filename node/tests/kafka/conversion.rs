@@ -12,7 +12,7 @@ use twinfeed_node::{
 };
 use twinfeed_transform::Chain;
 
-use crate::support::{STREAM, options, read_committed, records, topic_with, unique};
+use crate::kafka::support::{STREAM, options, read_committed, records, topic_with, unique};
 
 const CHAIN: &[(&str, &str)] = &[
     ("twinfeed.value.format", "json"),

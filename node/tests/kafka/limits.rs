@@ -10,7 +10,7 @@ use twinfeed_chaos::{
 use twinfeed_node::{clock::wall_ms, kafka::Target};
 use twinfeed_proto::admin::ConnectorState;
 
-use crate::{
+use crate::kafka::{
     acls::GUARDED,
     nodes::{KEYED, Nodes, message, numbers, run},
     support::{alter, unique},

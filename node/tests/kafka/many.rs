@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use twinfeed_node::kafka::{Batch, Committed, Error, FencedProducer, OutRecord, Tail, TailReader, Target, WriteError};
 
-use crate::support::{STREAM, alter, create, delete, options, read_committed, records_of, sequences, unique};
+use crate::kafka::support::{STREAM, alter, create, delete, options, read_committed, records_of, sequences, unique};
 
 /// A writer of many streams.
 struct Writer {

@@ -16,7 +16,7 @@ use twinfeed_node::{
     model::ids::ClusterId,
 };
 
-use crate::{
+use crate::kafka::{
     single::{FencedProducer, TailReader},
     support::{ReopeningProducer, STREAM, ensure_topic, new_topic, options, read, records, sequences, wait_and_read},
 };

@@ -9,7 +9,7 @@ use twinfeed_chaos::{
 };
 use twinfeed_proto::admin::ConnectorState;
 
-use crate::support::{ConsumedRecord, read_partition};
+use crate::kafka::support::{ConsumedRecord, read_partition};
 
 const WAIT_MAX: Duration = Duration::from_secs(40);
 

@@ -20,7 +20,7 @@ use twinfeed_chaos::{
 use twinfeed_node::clock::wall_ms;
 use twinfeed_proto::admin::TargetState;
 
-use crate::nodes::{Nodes, message, numbers};
+use crate::kafka::nodes::{Nodes, message, numbers};
 
 const MESSAGES_PER_SECOND: usize = 200;
 const PADDING_BYTES: usize = 500;

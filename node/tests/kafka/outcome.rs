@@ -13,7 +13,7 @@ use twinfeed_node::{
     model::ids::ClusterId,
 };
 
-use crate::{
+use crate::kafka::{
     single::{Committed, FencedProducer, TailReader},
     support::{STREAM, creation, ensure_topic, records},
 };

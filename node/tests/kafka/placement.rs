@@ -4,7 +4,7 @@ use std::slice;
 
 use twinfeed_proto::admin::ConnectorState;
 
-use crate::{
+use crate::kafka::{
     nodes::{KEYED, Nodes, message, numbers, run},
     support::{create, delete, unique},
 };

@@ -9,7 +9,7 @@ use rdkafka::{
 use twinfeed_chaos::broker::Broker;
 use twinfeed_node::kafka::{Error, Options, Retry, Target};
 
-use crate::{
+use crate::kafka::{
     single::FencedProducer,
     support::{ReopeningProducer, STREAM, new_topic, open, options, read, read_committed, records, sequences, unique},
 };

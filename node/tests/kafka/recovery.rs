@@ -12,7 +12,7 @@ use twinfeed_node::{
     model::ids::ClusterId,
 };
 
-use crate::{
+use crate::kafka::{
     single::{Committed, FencedProducer, TailReader},
     support::{
         STREAM, creation, ensure_topic, new_topic, options, read_committed, records, sequences, unique, wait_and_read,
@@ -98,14 +98,14 @@ async fn no_record_is_lost_or_duplicated_by_owners_that_vanish() {
     let id = unique("writer");
     let reader = TailReader::warm(&options(), &target).expect("warm");
     // A broker's first transaction also creates its state topic, which is not part of a takeover.
-    drop(crate::support::open(&id, &target).await);
+    drop(crate::kafka::support::open(&id, &target).await);
     let mut acked = vec![(0, 0)];
     let mut written_by_predecessor = 0;
     let mut takeover_ms_max = 0.0_f64;
     for owner in 0..OWNERS {
         let batch = records(1, 1 + u64::from(owner) * BATCH, BATCH);
         let warm = FencedProducer::warm(&options(), &id, &target).expect("warm");
-        let mut producer = crate::support::open(&id, &target).await;
+        let mut producer = crate::kafka::support::open(&id, &target).await;
         let vanished = tokio::time::timeout(STAGE * owner, producer.write(batch.clone())).await;
         drop(producer);
         if let Ok(outcome) = vanished {

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use twinfeed_node::kafka::{Error, Options, OutRecord, Retry, Target};
 
-use crate::{
+use crate::kafka::{
     single::{FencedProducer, TailReader},
     support::{
         ReopeningProducer, STREAM, alter, creation, ensure_topic, new_topic, open, options, read_committed, records,

@@ -25,7 +25,7 @@ use twinfeed_node::{
     model::ids::ClusterId,
 };
 
-use crate::single::{Committed, FencedProducer};
+use crate::kafka::single::{Committed, FencedProducer};
 
 /// The stream that tests write by default.
 pub(crate) const STREAM: u64 = 0x5757;

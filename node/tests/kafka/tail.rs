@@ -12,7 +12,7 @@ use twinfeed_node::{
     model::ids::ClusterId,
 };
 
-use crate::{
+use crate::kafka::{
     single::{FencedProducer, TailReader},
     support::{
         ReopeningProducer, STREAM, new_topic, open, open_transaction_of_another, options, records, records_of, unique,

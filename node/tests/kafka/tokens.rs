@@ -20,7 +20,7 @@ use twinfeed_node::{
     model::ids::ClusterId,
 };
 
-use crate::{
+use crate::kafka::{
     acls::{GUARDED, take_over},
     nodes::run,
     single::FencedProducer,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use twinfeed_node::kafka::{Error, Options, Retry};
 
-use crate::support::{creation, ensure_topic, options, unique};
+use crate::kafka::support::{creation, ensure_topic, options, unique};
 
 #[tokio::test]
 async fn a_missing_topic_is_created_once_and_then_used_unchanged() {

@@ -34,7 +34,7 @@ use twinfeed_node::{
 };
 use twinfeed_writer::{OrderSettings, StreamId, StreamSettings, WhenFull};
 
-use crate::feed::Feed;
+use crate::pipeline::feed::Feed;
 
 /// Waits for a condition, at most 30 s.
 pub(crate) async fn wait_until(what: &str, condition: impl Fn() -> bool) {

@@ -8,7 +8,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::kit::{DEADLINE, Feed, subscription};
 use bytes::Bytes;
 use twinfeed_node::{
     model::frame::FeedEvent,
@@ -19,6 +18,8 @@ use twinfeed_node::{
         pattern::{Pattern, PatternArgs},
     },
 };
+
+use crate::kit::{DEADLINE, Feed, subscription};
 
 fn args(rate: f64, count: Option<u64>) -> Args {
     let pattern = PatternArgs { seed: 3, size: 120, repeats: 0.3, hot: 5, bridge: 50, ..PatternArgs::default() };

@@ -3,7 +3,6 @@
 
 use std::net::SocketAddr;
 
-use crate::kit::{DEADLINE, Feed};
 use rdkafka::{
     ClientConfig,
     message::{Header, OwnedHeaders},
@@ -19,6 +18,8 @@ use twinfeed_node::{
         verify::{self, Error, Verdict},
     },
 };
+
+use crate::kit::{DEADLINE, Feed};
 
 const COUNT: u64 = 1_500;
 

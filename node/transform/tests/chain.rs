@@ -1,7 +1,5 @@
 //! A chain's properties, its configuration errors and warnings, and the independence of its output from the clock.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;

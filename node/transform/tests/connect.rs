@@ -1,9 +1,6 @@
 //! Compares every case in `tests/connect/` with Kafka Connect's recorded result: bytes, topics, headers and errors.
 //! The recording program is in `chaos-tests/connect`.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
-#[path = "connect/records.rs"]
 mod records;
 
 use std::{collections::BTreeMap, sync::Arc};

@@ -1,7 +1,5 @@
 //! Checks the examples in docs/transforms.md: each configuration must turn the message below it into the record shown.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
 use bytes::Bytes;

@@ -1,7 +1,5 @@
 //! The converters that use a schema registry: their bytes, their errors, and limits for any input.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;

@@ -1,7 +1,5 @@
 //! What a sink's chain guarantees beyond Connect's results: shared schemas, exact numbers, and limits for any input.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 use std::sync::Arc;
 
 use bytes::Bytes;

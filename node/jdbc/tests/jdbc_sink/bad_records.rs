@@ -1,6 +1,6 @@
 //! Records that the database refuses.
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 #[test]
 fn a_row_that_is_too_long_is_left_out_and_the_others_are_written() {

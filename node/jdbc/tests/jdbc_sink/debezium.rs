@@ -1,6 +1,6 @@
 //! Fields whose schema names one of Debezium's logical types.
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 fn named(kind: &str, name: &str) -> String {
     format!(r#""{kind}","name":"io.debezium.{name}""#)

@@ -10,7 +10,7 @@ use std::{
 use tokio::sync::oneshot;
 use twinfeed_connectors::{Advance, Position, SinkBatch, TopicPartition};
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 const COUNT: &str = "SELECT COUNT(*), COUNT(DISTINCT id) FROM t";
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use twinfeed_connectors::Sink;
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 fn with_url(keys: Keys<'_>) -> Result<Arc<dyn Sink>, String> {
     parse(&[&[("connection.url", "jdbc:postgresql://127.0.0.1/db")], keys].concat())

@@ -1,6 +1,6 @@
 //! Inserts, upserts, updates and deletes, with each source of the key.
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 const BY_KEY: Keys<'_> =
     &[("insert.mode", "upsert"), ("pk.mode", "record_key"), ("pk.fields", "id"), ("delete.enabled", "true")];

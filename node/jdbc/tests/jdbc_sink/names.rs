@@ -1,6 +1,6 @@
 //! The matching of fields to columns, and names and values that look like SQL.
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 const NAMES: [&str; 8] =
     ["a\"b`c'd", "x); DROP TABLE t; --", "? :name $1 %s", "select", "back\\", "größe", "c1", "a.b /* c"];

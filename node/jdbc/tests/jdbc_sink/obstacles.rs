@@ -2,7 +2,7 @@
 
 use twinfeed_test_databases::{MariaDb, Postgres, Server};
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 /// Creates a user who may use only the table of offsets, and returns its name.
 fn create_user(site: &Site) -> String {

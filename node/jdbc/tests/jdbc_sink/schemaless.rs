@@ -1,6 +1,6 @@
 //! JSON without a schema, which is written by the columns of its table.
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 #[test]
 fn a_message_without_a_schema_is_converted_by_the_columns() {

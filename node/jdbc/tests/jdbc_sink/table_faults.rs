@@ -1,6 +1,6 @@
 //! Errors that the database reports for a row, but that the row is not to blame for.
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 #[test]
 fn a_missing_partition_holds_the_task() {

@@ -1,6 +1,6 @@
 //! Finding, creating and extending tables.
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 const WITH_DEFAULT: &str = r#""int32","optional":true,"default":7"#;
 

@@ -1,6 +1,6 @@
 //! The type of a new column, and the value that arrives in it.
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 fn decimal(parameters: &str) -> String {
     format!(r#""bytes","name":"org.apache.kafka.connect.data.Decimal","version":1,"parameters":{{{parameters}}}"#)

@@ -1,6 +1,6 @@
 //! Values that a database would silently change.
 
-use crate::site::*;
+use crate::jdbc_sink::site::*;
 
 #[test]
 fn sqlite_is_not_given_a_text_that_it_would_turn_into_another_number() {

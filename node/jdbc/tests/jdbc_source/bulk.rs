@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::site::{ALL, Engine, Site, assert_contains, each};
+use crate::jdbc_source::site::{ALL, Engine, Site, assert_contains, each};
 
 const DAILY: &str = "mode=bulk\npoll.interval.ms=86400000\n";
 

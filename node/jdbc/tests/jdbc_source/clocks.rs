@@ -6,7 +6,7 @@ use serde_json::json;
 use twinfeed_connectors::TaskError;
 use twinfeed_test_databases::{MariaDb, Postgres};
 
-use crate::site::{ALL, Engine, Run, SERVERS, Site, assert_contains, each, pairs, sorted};
+use crate::jdbc_source::site::{ALL, Engine, Run, SERVERS, Site, assert_contains, each, pairs, sorted};
 
 const BY_TIME: &str = "mode=timestamp\ntimestamp.column.name=t\n";
 

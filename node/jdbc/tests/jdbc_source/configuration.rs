@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::site::{assert_contains, parse};
+use crate::jdbc_source::site::{assert_contains, parse};
 
 const BASE: &str = "connection.url=jdbc:postgresql://127.0.0.1/db\nmode=incrementing\n";
 

@@ -3,7 +3,7 @@
 use twinfeed_connectors::TaskError;
 use twinfeed_test_databases::{MariaDb, PgBouncer, Postgres, Server};
 
-use crate::site::{ALL, Engine, SERVERS, Site, assert_contains, each};
+use crate::jdbc_source::site::{ALL, Engine, SERVERS, Site, assert_contains, each};
 
 fn survive_outages(server: &Server, site: &Site) {
     site.create("a");

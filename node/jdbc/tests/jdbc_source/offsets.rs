@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::site::{ALL, Engine, INCREMENTAL, Run, SERVERS, Site, each, pairs, sorted};
+use crate::jdbc_source::site::{ALL, Engine, INCREMENTAL, Run, SERVERS, Site, each, pairs, sorted};
 
 /// Reads with a crash after every batch, and returns column `v` in numeric order.
 fn read_with_crashes(mut run: Run, rows: usize) -> Vec<usize> {

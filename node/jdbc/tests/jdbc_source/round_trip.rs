@@ -7,7 +7,7 @@ use twinfeed_connectors::{Advance, Connector, Position, SinkBatch, SinkRecord, T
 use twinfeed_transform::{Chain, ChainKind};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::site::{ALL, Engine, RUNTIME, Site, config, each};
+use crate::jdbc_source::site::{ALL, Engine, RUNTIME, Site, config, each};
 
 /// Each line has a type and its values. A value after `?` may be refused; all others must arrive.
 const POSTGRES: &str = r#"

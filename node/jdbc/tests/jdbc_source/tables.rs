@@ -1,6 +1,6 @@
 //! Which tables are read, by which task, and in what portions.
 
-use crate::site::{ALL, Engine, Site, assert_contains, each, pairs, sorted};
+use crate::jdbc_source::site::{ALL, Engine, Site, assert_contains, each, pairs, sorted};
 
 fn fill(site: &Site, tables: &[&str]) {
     for table in tables {

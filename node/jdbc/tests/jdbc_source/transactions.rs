@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use twinfeed_test_databases::MariaDb;
 
-use crate::site::{ALL, Engine, INCREMENTAL, SERVERS, Site, assert_contains, each, pairs, sorted};
+use crate::jdbc_source::site::{ALL, Engine, INCREMENTAL, SERVERS, Site, assert_contains, each, pairs, sorted};
 
 #[test]
 fn a_row_of_a_long_transaction_arrives_before_later_rows() {

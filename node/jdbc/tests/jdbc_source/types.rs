@@ -2,7 +2,7 @@
 
 use twinfeed_transform::data::Schema;
 
-use crate::site::{ALL, Engine, SERVERS, Site, assert_contains, each};
+use crate::jdbc_source::site::{ALL, Engine, SERVERS, Site, assert_contains, each};
 
 fn name(schema: &Schema) -> String {
     match (schema.as_logical(), &schema.values) {

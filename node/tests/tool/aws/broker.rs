@@ -11,8 +11,8 @@ use tokio::{
 
 use super::mock::{HOUR, Mock, TlsListener, decoded, json};
 use crate::{
-    config_check::{Machine, NODE},
     kit::DEADLINE,
+    tool::config_check::{Machine, NODE},
 };
 
 const SASL_HANDSHAKE: u8 = 17;

@@ -13,8 +13,8 @@ use tokio::{
 
 use super::mock::{HOUR, Mock, json};
 use crate::{
-    config_check::{CHECK, Machine, NODE, PREFLIGHT},
     kit::DEADLINE,
+    tool::config_check::{CHECK, Machine, NODE, PREFLIGHT},
 };
 
 fn toml(source: &str) -> String {

@@ -1,7 +1,5 @@
-//! The `kafka` module against a real broker: commits, fencing, takeover, the tail, topics. The tests of this binary
+//! The `kafka` module against a real broker: commits, fencing, takeover, the tail, topics. These tests
 //! share one broker; each has its own topic and transactional id.
-
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
 mod acls;
 mod commits;

@@ -1,8 +1,6 @@
 //! Presence over the wire: a node's reports to the leader, the leader's view of the cluster, and events that must arrive
 //! even if leaders die.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 mod kit;
 
 use std::{
@@ -11,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use kit::{Leader, Node, TIMEOUT, report, reports_of};
 use tokio::sync::watch;
 use tonic::Code;
 use twinfeed_node::{
@@ -20,8 +19,6 @@ use twinfeed_node::{
         report::{SubscriptionReport, WriterReport},
     },
 };
-
-use kit::{Leader, Node, TIMEOUT, report, reports_of};
 
 fn event(kind: &str, at_ms: u64) -> Event {
     Event {

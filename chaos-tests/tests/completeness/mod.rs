@@ -2,8 +2,6 @@
 //! to notice. `oracle` compares each topic, its headers and the gap events with what the server has published.
 //! `TWINFEED_BIN_TWINFEED` selects the nodes of another build.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 mod books;
 mod dead_connections;
 mod differing_connections;
@@ -14,17 +12,15 @@ mod stream;
 mod two_addresses;
 mod writing;
 
-use std::process::ExitCode;
-
 use anyhow::Result;
 use exchange::Path::{Primary, Secondary};
-use libtest_mimic::Arguments;
+use libtest_mimic::Trial;
 use stream::SEQUENCE_MODE;
 use twinfeed_chaos::tier::Tier;
 
 type Test = (&'static str, fn() -> Result<()>);
 
-/// The tests of the CI tier, the longest first.
+/// The tests of the CI tier.
 const CI: &[Test] = &[
     ("a_new_stream_is_at_risk_until_it_has_subscribed_to_every_book", books::kill_after_creation),
     ("books_stay_exact_while_a_new_secondary_subscribes_slowly", || books::reset_with_paced_subscriptions(Secondary)),
@@ -90,14 +86,8 @@ const FULL: &[Test] = &[
     ("kafka::a_broker_that_is_slow_for_all_nodes_causes_no_takeover", writing::slow_broker),
 ];
 
-fn main() -> ExitCode {
-    let mut arguments = Arguments::from_args();
-    // The tests mostly wait.
-    arguments.test_threads = arguments.test_threads.or(Some(4));
-    let mut trials = Vec::new();
-    for (tier, tests) in [(Tier::Ci, CI), (Tier::Full, FULL)] {
-        trials.extend(tests.iter().map(|(name, test)| tier.trial(*name, || None, *test)));
-    }
-    let conclusion = libtest_mimic::run(&arguments, trials);
-    conclusion.exit_code()
+pub(crate) fn trials() -> Vec<Trial> {
+    let ci = CI.iter().map(|(name, test)| Tier::Ci.trial(format!("completeness::{name}"), || None, *test));
+    let full = FULL.iter().map(|(name, test)| Tier::Full.trial(format!("completeness::full::{name}"), || None, *test));
+    ci.chain(full).collect()
 }

@@ -1,6 +1,4 @@
-//! Tests of real nodes on one shared broker. They spend most of their time waiting, so they share one executable and its threads.
-
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
+//! Tests of real nodes on one shared broker.
 
 mod canary;
 mod connect_rest;

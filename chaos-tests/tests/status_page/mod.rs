@@ -13,13 +13,13 @@ use std::{
     fs,
     net::{IpAddr, Ipv4Addr},
     path::Path,
-    process::{Command, ExitCode},
+    process::Command,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result, ensure};
 use browser::{Browser, Screen};
-use libtest_mimic::{Arguments, Trial};
+use libtest_mimic::Trial;
 use serde_json::json;
 use twinfeed_chaos::{
     harness::{Cluster, Feed, FeedOptions, binary},
@@ -330,19 +330,15 @@ fn a_thousand_streams_are_shown_within_a_second() -> Result<()> {
     Ok(())
 }
 
-fn main() -> ExitCode {
+pub(crate) fn trials() -> Vec<Trial> {
     let missing = || browser::installed().is_none().then(|| MissingRequirement::Tool("Chromium".to_owned()));
-    let name = "a_user_operates_a_cluster_with_only_the_page";
+    let name = "status_page::a_user_operates_a_cluster_with_only_the_page";
     let trial = Tier::Full.trial(name, missing, a_user_operates_a_cluster_with_only_the_page);
     // Like the measurement, it needs a release build, and so runs only on request.
-    let name = "a_user_finds_and_operates_connectors_among_a_thousand_streams_and_a_hundred_tasks";
+    let name = "status_page::a_user_finds_and_operates_connectors_among_a_thousand_streams_and_a_hundred_tasks";
     let crowded = Tier::Full.trial(name, missing, || PageFixture::begin()?.operates_among_many());
-    let measurement = Trial::test("a_thousand_streams_are_shown_within_a_second", || {
+    let measurement = Trial::test("status_page::a_thousand_streams_are_shown_within_a_second", || {
         a_thousand_streams_are_shown_within_a_second().map_err(|error| format!("{error:#}").into())
     });
-    libtest_mimic::run(
-        &Arguments::from_args(),
-        vec![trial, crowded.with_ignored_flag(true), measurement.with_ignored_flag(true)],
-    )
-    .exit_code()
+    vec![trial, crowded.with_ignored_flag(true), measurement.with_ignored_flag(true)]
 }

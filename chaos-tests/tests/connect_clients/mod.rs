@@ -6,12 +6,12 @@
 use std::{
     net::{IpAddr, Ipv4Addr},
     path::Path,
-    process::{Command, ExitCode},
+    process::Command,
     time::Duration,
 };
 
 use anyhow::{Context as _, Result, ensure};
-use libtest_mimic::Arguments;
+use libtest_mimic::Trial;
 use twinfeed_chaos::{
     cache,
     harness::{Feed, FeedOptions, Process},
@@ -134,8 +134,8 @@ fn clients_do_all_they_can(clients: &[(&str, Kind)]) -> Result<()> {
     Ok(())
 }
 
-fn main() -> ExitCode {
+pub(crate) fn trials() -> Vec<Trial> {
     let missing = || ALL.iter().find_map(|(_, kind)| MissingRequirement::program(kind.programs));
-    let trial = Tier::Full.trial("clients_do_all_they_can", missing, || clients_do_all_they_can(&ALL));
-    libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit_code()
+    let trial = Tier::Full.trial("connect_clients::clients_do_all_they_can", missing, || clients_do_all_they_can(&ALL));
+    vec![trial]
 }

@@ -1,8 +1,6 @@
 //! A whole market, recorded by a cluster of three nodes from the definition in `deploy/examples/markets`, while symbols are
 //! listed and delisted, nodes are killed and the venue has outages. The venue is `twinfeed feed market`.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 mod audit;
 mod recording;
 mod size;
@@ -15,7 +13,7 @@ use std::time::Instant;
 
 use twinfeed_chaos::harness::sleep_for;
 
-use crate::{recording::Recording, size::Size};
+use crate::market::{recording::Recording, size::Size};
 
 /// One of the things that happen to a market.
 type Step = fn(&mut Recording);

@@ -1,6 +1,4 @@
 //! The JDBC sink, on real databases.
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 mod bad_records;
 mod debezium;
 mod fencing;

@@ -1,8 +1,6 @@
 //! Other people's servers, read by a cluster of three nodes. Unlike the imitations in `venues`, they do not share our
 //! assumptions. `./dev test full` installs them and runs these tests.
 
-#![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
-
 mod ethereum;
 mod mosquitto;
 mod nats;

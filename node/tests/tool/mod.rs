@@ -1,8 +1,5 @@
 //! The tools of `twinfeed` as a user runs them: exit codes, and what is on stdout.
 
-#[path = "../../websocket/tests/feed/kit.rs"]
-mod kit;
-
 mod aws;
 mod config_check;
 mod feed;
