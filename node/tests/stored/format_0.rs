@@ -83,7 +83,7 @@ fn write_version_1_record(bootstrap: &str, topic: &str, cluster: &ClusterId, rec
 }
 
 pub(crate) fn data_directories_are_opened_and_deliver() {
-    let _addresses = lock_addresses();
+    let _addresses = lock_addresses("33b47c6", "plain");
     let dir = unpack("33b47c6", "plain");
     let broker = Broker::start_own(&Default::default()).unwrap();
     let identity: Value = serde_json::from_str(&read(&dir, "n1/data/identity.json")).unwrap();

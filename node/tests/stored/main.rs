@@ -4,7 +4,9 @@
 #![allow(clippy::unwrap_used, reason = "a failed step of a test is a failed test")]
 
 mod format_0;
+mod market;
 mod offsets;
+mod records;
 
 use std::{
     collections::BTreeSet,
@@ -28,6 +30,7 @@ use twinfeed_proto::admin::ConnectorStatus;
 /// The releases, by the cluster version that they store.
 const VERSION_1: &str = "4c02b68";
 const VERSION_2: &str = "ef11492d";
+const VERSION_3: &str = "1ef57665";
 const DEADLINE: Duration = Duration::from_secs(60);
 /// As in `make.py`.
 const SPILLED_MESSAGES: u64 = 300;
@@ -48,8 +51,9 @@ fn unpack(release: &str, fixture: &str) -> TempDir {
 }
 
 /// A store records the addresses of its members, so only one copy of a fixture can run on a machine at a time.
-fn lock_addresses() -> File {
-    let addresses = File::create(std::env::temp_dir().join("twinfeed-stored-fixtures.lock")).unwrap();
+fn lock_addresses(release: &str, fixture: &str) -> File {
+    let addresses =
+        File::create(std::env::temp_dir().join(format!("twinfeed-stored-{release}-{fixture}.lock"))).unwrap();
     addresses.lock().unwrap();
     addresses
 }
@@ -75,7 +79,7 @@ struct Restored {
 
 impl Restored {
     fn start(release: &str, fixture: &str, names: &[&str], feed_flags: &[&str]) -> Self {
-        let addresses = lock_addresses();
+        let addresses = lock_addresses(release, fixture);
         let dir = unpack(release, fixture);
         let broker = Broker::start_own(&BrokerOptions::default()).unwrap();
         let more = feed_flags.iter().map(|flag| (*flag).to_owned()).collect();
@@ -198,9 +202,12 @@ fn a_raft_log_produces_the_state_that_its_release_computed(release: &str) {
     let mut state = State::default();
     for line in read(&dir, "log.jsonl").lines() {
         let entry: Value = serde_json::from_str(line).unwrap();
-        if let Some(proposal) = entry["payload"].get("Normal") {
+        let index = entry["log_id"]["index"].as_u64().unwrap();
+        if let Some(merge) = entry["payload"]["Normal"].get("merge") {
+            state.merge_writers(index, &serde_json::from_value(merge.clone()).unwrap());
+        } else if let Some(proposal) = entry["payload"].get("Normal") {
             let proposal: Proposal = serde_json::from_str(&proposal.to_string()).unwrap();
-            state.apply(entry["log_id"]["index"].as_u64().unwrap(), &proposal);
+            state.apply(index, &proposal);
         }
     }
     let stored = read(&dir, "state.json");
@@ -238,6 +245,8 @@ fn main() -> ExitCode {
         ("sources_sinks_and_cursors_continue", offsets::sources_sinks_and_cursors_continue),
         ("a_backup_is_restored_into_a_new_cluster", offsets::a_backup_is_restored_into_a_new_cluster),
     ];
+    let since_version_3: [ReleaseTest; 1] =
+        [("a_market_keeps_its_connectors_and_its_gaps", market::a_market_keeps_its_connectors_and_its_gaps)];
     let others: [(&str, fn()); 4] = [
         (
             "a_version_1_cluster_is_upgraded_under_load_and_then_runs_tasks",
@@ -254,10 +263,9 @@ fn main() -> ExitCode {
         ("format_0::data_directories_are_opened_and_deliver", format_0::data_directories_are_opened_and_deliver),
     ];
     let mut trials = Vec::from(others.map(|(name, test)| trial(name.to_owned(), test)));
-    for (release, tests) in
-        [(VERSION_1, &since_version_1[..]), (VERSION_2, &since_version_1[..]), (VERSION_2, &since_version_2[..])]
-    {
-        for &(name, test) in tests {
+    let since = [&since_version_1[..], &since_version_2, &since_version_3];
+    for (position, release) in [VERSION_1, VERSION_2, VERSION_3].into_iter().enumerate() {
+        for (name, test) in since[..=position].concat() {
             trials.push(trial(format!("{release}::{name}"), move || test(release)));
         }
     }

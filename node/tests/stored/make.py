@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Writes the fixtures of one release with that release's own binaries.
 
-Usage: make.py BINARIES OUTPUT [plain|sealed|spill|log|offsets]...
+Usage: make.py BINARIES OUTPUT [plain|sealed|spill|log|offsets|market]...
 
 BINARIES holds `twinfeed`, `wsctl` and `broker`. OUTPUT is the directory for the archives, named after the release's commit.
-The fixture `offsets` needs the Python package confluent-kafka.
+The fixtures `offsets` and `market` need the Python package confluent-kafka.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ from pathlib import Path
 
 BINARIES, OUTPUT = (Path(argument).resolve() for argument in sys.argv[1:3])
 # A store records the addresses of its members, so each fixture has loopback addresses of its own: 127.76.NETWORK.NODE.
-NETWORKS = {"plain": 11, "sealed": 12, "spill": 13, "log": 14, "offsets": 15}
+NETWORKS = {"plain": 21, "sealed": 22, "spill": 23, "log": 24, "offsets": 25, "market": 26}
 INTERNAL, ADMIN, HTTP, CONNECT = 17400, 17401, 17402, 17403
 SPILLED_MESSAGES = 300
 SNAPSHOT_ENTRIES = 2000
@@ -184,6 +184,11 @@ class Cluster(contextlib.AbstractContextManager):
         for name in ["own", "shared-1"]:
             self.redundant(name)
 
+    def merge_writers(self):
+        for n in range(9):
+            self.create(f"slow-{n}")
+        wait("a merge", lambda: "writer.merged" in self.wsctl("events", "--last", "1000", "-o", "jsonl"))
+
     def archive(self, *names):
         def anonymous(entry):
             entry.uid = entry.gid = entry.mtime = 0
@@ -208,6 +213,7 @@ def data_directories(cluster):
         cluster.wait_members()
     cluster.remove(9)
     cluster.later_changes()
+    cluster.merge_writers()
     (cluster.root / "connectors.json").write_text(cluster.wsctl("connector", "ls", "-o", "json"))
     (cluster.root / "events.jsonl").write_text(cluster.wsctl("events", "--last", "1000", "-o", "jsonl"))
     cluster.stop(1, 2, 3)
@@ -293,6 +299,46 @@ def offsets(cluster, kafka):
     cluster.archive("n1", "records.jsonl", "cluster.backup")
 
 
+def market(cluster, kafka, venue):
+    """Records a market through two outages. In the second, the archive of one connector is unreachable, so its gap stays open."""
+    def coverage(name):
+        return json.loads(cluster.wsctl("connector", "coverage", name, "-o", "json", check=False) or "{}").get("periods", [])
+
+    def wait_gaps(name, *expected):
+        def has_them():
+            states = [period["state"].removeprefix("STATE_") for period in coverage(name) if period["state"] != "STATE_UNKNOWN"]
+            return [state for state, _ in itertools.groupby(states)] == ["COMPLETE", *(it for gap in expected for it in (gap, "COMPLETE"))]
+        wait(f"the gaps {expected} of {name}", has_them)
+
+    def outage():
+        for command in ["down", "up"]:
+            time.sleep(6 if command == "down" else 2)
+            urllib.request.urlopen(f"http://{venue}/{command}", b"")
+
+    cluster.start(1, [])
+    cluster.wait_members()
+    definition = (Path(__file__).parents[3] / "deploy/examples/markets/test-market.properties").read_text()
+    definition = definition.replace("127.0.0.1:9002", venue).replace("connection=200", "connection=2") + "twinfeed.redundancy=single\n"
+    (cluster.root / "market.properties").write_text(definition)
+    cluster.wsctl("apply", "-f", str(cluster.root / "market.properties"))
+    names = ["market-1", "market-2"]
+    for name in names:
+        wait_gaps(name)
+    outage()
+    for name in names:
+        wait_gaps(name, "FILLED")
+    unreachable = f"http://{cluster.address(9, HTTP)}/trades?symbol={{symbol}}&from={{from_ms}}&to={{to_ms}}&page={{page}}"
+    cluster.wsctl("connector", "set", "market-2", f"twinfeed.backfill.url={unreachable}")
+    outage()
+    wait_gaps("market-1", "FILLED", "FILLED")
+    wait("the open gap", lambda: any(period["state"] == "STATE_GAP" for period in coverage("market-2")))
+    (cluster.root / "connectors.json").write_text(cluster.wsctl("connector", "ls", "-o", "json"))
+    (cluster.root / "coverage.json").write_text(json.dumps({name: coverage(name) for name in names}))
+    cluster.stop(1)
+    (cluster.root / "records.jsonl").write_text("".join(json.dumps(record) + "\n" for record in committed_records(kafka, "market")))
+    cluster.archive("n1", "records.jsonl", "connectors.json", "coverage.json")
+
+
 def raft_log(cluster):
     entries = {}
 
@@ -311,6 +357,7 @@ def raft_log(cluster):
     cluster.wait_members()
     cluster.first_changes()
     cluster.later_changes()
+    cluster.merge_writers()
     cluster.wsctl("node", "drain", "n3")
     cluster.wsctl("node", "undrain", "n3")
     cluster.start(4, [1, 2, 3])
@@ -352,6 +399,10 @@ def main():
             flags = ["--size", "60", "--rate", "20", "--count", str(CURSOR_MESSAGES)]
             with server("broker") as kafka, server("twinfeed", "feed", *flags) as feed, Cluster(fixture, kafka, feed) as cluster:
                 offsets(cluster, kafka)
+        elif fixture == "market":
+            flags = ["--listen", f"127.76.{NETWORKS[fixture]}.9:{INTERNAL}", "--symbols", "4", "--interval-ms", "500"]
+            with server("broker") as kafka, server("twinfeed", "feed", "market", *flags) as feed, Cluster(fixture, kafka, feed) as cluster:
+                market(cluster, kafka, feed)
         else:
             with server("broker") as kafka, server("twinfeed", "feed", "--rate", "3") as feed, Cluster(fixture, kafka, feed) as cluster:
                 (raft_log if fixture == "log" else data_directories)(cluster)

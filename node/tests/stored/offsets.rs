@@ -16,10 +16,8 @@ use std::{
 use rdkafka::{
     ClientConfig, Message as _, Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer as _},
-    message::{Header, OwnedHeaders},
-    producer::{BaseProducer, BaseRecord, Producer as _},
+    producer::{BaseRecord, Producer as _},
 };
-use serde::Deserialize;
 use serde_json::Value;
 use tempfile::TempDir;
 use twinfeed_chaos::{
@@ -27,7 +25,7 @@ use twinfeed_chaos::{
     harness::{Admin, Process, binary, create_topic, wait_for},
 };
 
-use crate::{DEADLINE, admin_address, lock_addresses, node_command, read, unpack};
+use crate::{DEADLINE, admin_address, lock_addresses, node_command, records, unpack};
 
 const OFFSETS_TOPIC: &str = "twinfeed-offsets-fixture";
 /// As in `make.py`.
@@ -36,20 +34,6 @@ const CURSOR_MESSAGES: u64 = 20;
 /// The numbers of the records that the tests add to `input`.
 const NEW_RECORDS: Range<u64> = COPIED_RECORDS..COPIED_RECORDS + 3;
 
-/// A line of `records.jsonl`, with bytes in hexadecimal.
-#[derive(Deserialize)]
-struct StoredRecord {
-    topic: String,
-    timestamp_ms: i64,
-    key: Option<String>,
-    value: Option<String>,
-    headers: Vec<(String, String)>,
-}
-
-fn bytes(hex: &str) -> Vec<u8> {
-    (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
-}
-
 /// Starts a broker with the fixture's records of these topics, and the new records.
 fn start_broker(dir: &TempDir, topics: &[&str]) -> Broker {
     let broker = Broker::start_own(&BrokerOptions::default()).unwrap();
@@ -57,25 +41,7 @@ fn start_broker(dir: &TempDir, topics: &[&str]) -> Broker {
         let setting = if *topic == OFFSETS_TOPIC { ("cleanup.policy", "compact") } else { ("retention.ms", "-1") };
         create_topic(broker.bootstrap(), topic, &[setting]).unwrap();
     }
-    let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", broker.bootstrap()).set("enable.idempotence", "true");
-    let producer: BaseProducer = config.create().unwrap();
-    for line in read(dir, "records.jsonl").lines() {
-        let stored: StoredRecord = serde_json::from_str(line).unwrap();
-        if !topics.contains(&stored.topic.as_str()) {
-            continue;
-        }
-        let mut headers = OwnedHeaders::new();
-        for (key, value) in &stored.headers {
-            headers = headers.insert(Header { key, value: Some(&bytes(value)) });
-        }
-        let key = stored.key.as_deref().map(bytes);
-        let value = stored.value.as_deref().map(bytes);
-        let mut record = BaseRecord::to(&stored.topic).timestamp(stored.timestamp_ms).headers(headers);
-        record.key = key.as_ref();
-        record.payload = value.as_ref();
-        producer.send(record).map_err(|(error, _)| error).unwrap();
-    }
+    let producer = records::load(dir, &broker, topics);
     for n in NEW_RECORDS {
         let value = format!(r#"{{"n":{n}}}"#);
         producer.send(BaseRecord::<(), _>::to("input").payload(&value)).map_err(|(error, _)| error).unwrap();
@@ -129,7 +95,7 @@ fn assert_resumes_from_cursor(feed: &TcpListener, node: &Process) {
 }
 
 pub(crate) fn sources_sinks_and_cursors_continue(release: &str) {
-    let _addresses = lock_addresses();
+    let _addresses = lock_addresses(release, "offsets");
     let dir = unpack(release, "offsets");
     let broker = start_broker(&dir, &["input", "resumed", OFFSETS_TOPIC]);
     let (node, feed) = start_node(&dir, &broker);
@@ -139,7 +105,7 @@ pub(crate) fn sources_sinks_and_cursors_continue(release: &str) {
 
 /// The data directory and the topic of offsets are gone, so the sources' offsets can only come from the backup.
 pub(crate) fn a_backup_is_restored_into_a_new_cluster(release: &str) {
-    let _addresses = lock_addresses();
+    let _addresses = lock_addresses(release, "offsets");
     let dir = unpack(release, "offsets");
     fs::remove_dir_all(dir.path().join("n1/data")).unwrap();
     let broker = start_broker(&dir, &["input", "resumed"]);

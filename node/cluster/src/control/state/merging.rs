@@ -88,7 +88,8 @@ impl State {
     }
 
     /// Applies a committed merge. A connector that has joined the source since the proposal stays there.
-    pub(crate) fn merge_writers(&mut self, log_index: u64, merge: &WriterMerge) -> Outcome {
+    #[doc(hidden)]
+    pub fn merge_writers(&mut self, log_index: u64, merge: &WriterMerge) -> Outcome {
         if !merge.fits(self) {
             return refused(format!("writer `{}` or `{}` has changed since the merge began", merge.from, merge.into));
         }

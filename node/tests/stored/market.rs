@@ -1,0 +1,44 @@
+//! A market that a release recorded through two outages: its connectors, and a topic with books, filled gaps and an open one.
+
+use std::process::Command;
+
+use serde_json::Value;
+use twinfeed_chaos::{
+    broker::{Broker, BrokerOptions},
+    harness::{Admin, Process, binary, create_topic, wait_for},
+};
+
+use crate::{DEADLINE, admin_address, lock_addresses, node_command, read, records, unpack};
+
+/// Returns the periods up to the last gap. The later ones depend on the time of the question.
+fn history(periods: &Value) -> &[Value] {
+    let periods = periods.as_array().unwrap();
+    let last_gap = periods.iter().rposition(|it| it["state"] == "STATE_GAP" || it["state"] == "STATE_FILLED");
+    &periods[..=last_gap.expect("the fixture has a gap")]
+}
+
+pub(crate) fn a_market_keeps_its_connectors_and_its_gaps(release: &str) {
+    let _addresses = lock_addresses(release, "market");
+    let dir = unpack(release, "market");
+    let broker = Broker::start_own(&BrokerOptions::default()).unwrap();
+    create_topic(broker.bootstrap(), "market", &[("retention.ms", "-1")]).unwrap();
+    records::load(&dir, &broker, &["market"]);
+    let mut command = node_command(&dir.path().join("n1"));
+    let _node = Process::start("n1", dir.path(), command.env("TWINFEED_KAFKA__BOOTSTRAP", broker.bootstrap())).unwrap();
+    let endpoint = admin_address(&dir, "n1");
+    let admin = Admin::new(vec![endpoint.clone()]).unwrap();
+    let [listed, coverage] =
+        ["connectors.json", "coverage.json"].map(|file| serde_json::from_str::<Value>(&read(&dir, file)).unwrap());
+
+    for (position, name, exit_code) in [(0, "market-1", 0), (1, "market-2", 1)] {
+        let connector = wait_for(name, DEADLINE, || admin.connector(name).ok()).unwrap();
+        assert_eq!(serde_json::to_value(connector.config).unwrap(), listed["items"][position]["config"]);
+        let mut wsctl = Command::new(binary("wsctl").unwrap());
+        wsctl.env("WSCTL_CONFIG", dir.path().join("wsctl.toml")).env("WSCTL_ENDPOINTS", &endpoint);
+        let output = wsctl.args(["connector", "coverage", name, "--since", "50years", "-o", "json"]).output().unwrap();
+        assert_eq!(output.status.code(), Some(exit_code), "{output:?}");
+        let now: Value = serde_json::from_slice(&output.stdout).unwrap();
+        // The first period begins where the question does.
+        assert_eq!(history(&now["periods"])[1..], history(&coverage[name])[1..], "{name}");
+    }
+}
