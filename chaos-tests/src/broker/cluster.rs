@@ -92,6 +92,22 @@ impl BrokerCluster {
         self.brokers[broker].start()
     }
 
+    /// Kills all brokers, and starts them with their data on other ports. Nothing answers at the old addresses any more.
+    #[doc(hidden)]
+    pub fn replace_all(&mut self) -> Result<(), Error> {
+        self.brokers.iter_mut().for_each(BrokerProcess::kill);
+        let ports = reserve_ports(BROKERS)?;
+        for ((broker, address), port) in self.brokers.iter_mut().zip(&mut self.addresses).zip(&ports) {
+            let new = format!("{}{}", address.trim_end_matches(|c| c != ':'), port.number());
+            broker.replace_in_properties(address, &new)?;
+            broker.start()?;
+            *address = new;
+        }
+        self._ports.extend(ports);
+        self.bootstrap = self.addresses.join(",");
+        (0..BROKERS).try_for_each(|broker| self.wait_answer(broker))
+    }
+
     /// Returns whether the broker's process is running.
     pub fn is_alive(&self, broker: usize) -> bool {
         self.brokers[broker].is_alive()

@@ -67,6 +67,14 @@ impl BrokerProcess {
         Ok(Self { software: software.clone(), directory, running: None })
     }
 
+    /// Changes the configuration for the next start.
+    pub(super) fn replace_in_properties(&self, old: &str, new: &str) -> Result<(), Error> {
+        let file = self.directory.path().join("server.properties");
+        fs::read_to_string(&file)
+            .and_then(|text| fs::write(&file, text.replace(old, new)))
+            .map_err(process("configure"))
+    }
+
     /// Starts the process, killing any previous one.
     pub(super) fn start(&mut self) -> Result<(), Error> {
         self.running = None;

@@ -10,6 +10,7 @@ mod planned_changes;
 mod probe;
 mod readiness;
 mod released;
+mod replaced_brokers;
 mod survivor;
 mod task_behaviour;
 mod traces;

@@ -1,11 +1,19 @@
 //! A writer against a broker that freezes and dies during writes. After any error, a new producer and a tail read
 //! determine which records were written.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 use twinfeed_chaos::{
     broker::{Broker, BrokerOptions},
-    harness::kafka_proxy::{Api, KafkaProxy, RequestFault},
+    harness::{
+        kafka_proxy::{Api, KafkaProxy, RequestFault},
+        proxy::Proxy,
+        sleep_for, wait_for,
+    },
+    port::Port,
 };
 use twinfeed_node::{
     kafka::{Error, Options, OutRecord, SharedTopicClients, Target},
@@ -198,6 +206,20 @@ async fn wait_until(reader: &TailReader, within: Duration) {
         }
     };
     tokio::time::timeout(within, reached).await.expect("the reader reaches Kafka again");
+}
+
+/// A slow machine makes fewer attempts, so it cannot fail this test.
+#[test]
+fn a_reader_backs_off_while_no_broker_answers() {
+    let nobody = Port::reserve().expect("a port");
+    let proxy = Proxy::start(([127, 0, 0, 1], 0).into(), nobody.on_loopback()).expect("a proxy");
+    let options = Options::new(ClusterId("test".to_owned()), proxy.address().to_string());
+    let began = Instant::now();
+    let _reader = TailReader::warm(&options, &Target::new("unreachable", STREAM)).expect("warm");
+    wait_for("a first attempt", FOUND_WITHIN, || (proxy.connections() > 0).then_some(())).expect("it connects");
+    sleep_for(Duration::from_secs(5));
+    let per_second = proxy.connections() / began.elapsed().as_secs();
+    assert!(per_second < 15, "{per_second} attempts a second");
 }
 
 /// Starts a dedicated broker behind a proxy, and returns options that connect through the proxy.

@@ -72,6 +72,13 @@ impl Connection<'_> {
     }
 }
 
+/// Keeps a consumer from returning to the bootstrap servers by itself. librdkafka forgets its backoff each time, so every
+/// consumer would connect 37 times a second for as long as Kafka is down or refuses its login. A consumer that finds no broker
+/// is replaced instead (docs/adr/0033).
+pub(crate) fn keep_reconnect_backoff(config: &mut ClientConfig) {
+    config.set("metadata.recovery.strategy", "none");
+}
+
 /// Creates a client of any kind, which logs in with `tokens` if there are any.
 pub(crate) fn create_client<T>(config: &ClientConfig, tokens: Option<&Arc<Tokens>>) -> Result<Arc<T>, Error>
 where

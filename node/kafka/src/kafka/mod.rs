@@ -7,7 +7,7 @@
 //!
 //! It gives two guarantees. A write either returns `Committed`, or an error that states what may have happened to it.
 //! And a producer that was fenced, or whose outcome is unknown, never reopens itself.
-//! The underlying rules were measured on Kafka 4.3.0 with librdkafka 2.12.1; each is explained where it is enforced.
+//! The underlying rules are tested on Kafka 4.3.0 with librdkafka 2.16; each is explained where it is enforced.
 
 mod blocking;
 mod callbacks;

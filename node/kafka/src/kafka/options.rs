@@ -13,7 +13,7 @@ use rdkafka::{config::ClientConfig, consumer::Consumer as _};
 use twinfeed_model::{connector::Config, ids::ClusterId};
 
 use super::{
-    connection::Connection,
+    connection::{Connection, keep_reconnect_backoff},
     error::{Error, rejected},
     metadata::{SharedTopicClients, TopicClient, TopicLimits, TopicRules, Tuning},
     properties::{ALLOWED_FOR_PRODUCERS, check_property},
@@ -186,6 +186,7 @@ impl Options {
     /// joins or commits.
     pub(crate) fn for_reader(&self) -> ClientConfig {
         let mut config = self.connection().config(|key| !ALLOWED_FOR_PRODUCERS.contains(&key));
+        keep_reconnect_backoff(&mut config);
         let largest = self.client_bytes_max();
         // librdkafka needs space for a whole record plus protocol overhead.
         let fetch = largest.max(FETCH_BYTES);

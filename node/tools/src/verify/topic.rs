@@ -113,7 +113,7 @@ impl TopicReader {
     }
 
     /// Replaces a consumer that has lost its brokers. After a stall, a cluster may briefly list no brokers, and
-    /// librdkafka 2.12 then forgets all known brokers and sends no more requests.
+    /// librdkafka then forgets all known brokers and sends no more requests.
     async fn find_brokers(&mut self) {
         if self.last_event_at.elapsed() < BROKER_CHECK_AFTER {
             return;
@@ -166,6 +166,8 @@ fn consumer(bootstrap: &str) -> Result<Arc<StreamConsumer>, KafkaError> {
         .set("fetch.wait.max.ms", "10")
         .set("fetch.error.backoff.ms", "10")
         .set("reconnect.backoff.max.ms", "200")
+        // librdkafka would ignore that backoff, and `find_brokers` returns to the bootstrap servers anyway.
+        .set("metadata.recovery.strategy", "none")
         .create()?;
     Ok(Arc::new(consumer))
 }

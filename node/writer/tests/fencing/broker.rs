@@ -7,7 +7,7 @@
 //!   exhausted epoch is a new producer id with epoch 0.
 //! - AddPartitionsToTxn and EndTxn: the epoch must be the coordinator's (PRODUCER_FENCED), and the state must allow it
 //!   (CONCURRENT_TRANSACTIONS, INVALID_TXN_STATE). Requests do not identify a transaction, so a late EndTxn ends
-//!   whatever is open under that epoch. KIP-890's second half (EndTxn v5) fixes that, but librdkafka 2.12 lacks it.
+//!   whatever is open under that epoch. KIP-890's second half (EndTxn v5) fixes that, but librdkafka 2.16 lacks it.
 //! - EndTxn responds once its decision is logged; the markers, and with them the last stable offset, follow later.
 //! - A partition without a leader at that moment is treated as deleted: its marker is never written, and its records stay
 //!   open until the producer's next marker, be it commit or abort

@@ -1,4 +1,4 @@
-//! A model of a librdkafka 2.12 producer: its next request, its handling of responses, and the outcome that it returns.
+//! A model of a librdkafka 2.16 producer: its next request, its handling of responses, and the outcome that it returns.
 //!
 //! The writer owns one at a time; the world carries its requests. It silently retries a request whose connection broke,
 //! with the same epoch and sequence, no sooner than four fifths of `retry.backoff.ms` (rdkafka_txnmgr.c). The first copy

@@ -25,7 +25,7 @@ use rdkafka::{
 use crate::kafka::{
     blocking::{spawn, time_left},
     callbacks::KafkaCallbacks,
-    connection::{Connection, create_client},
+    connection::{Connection, create_client, keep_reconnect_backoff},
     error::{Error, ErrorClass, RequestTimer, class, describe, is_no_response, reason, refusal},
     partition::KafkaPartition,
     staleness::StalenessDetector,
@@ -111,7 +111,8 @@ impl TopicsMetadata {
 
 impl MetadataClient {
     /// Creates a consumer from `config`, which must be derived from `connection`.
-    pub(crate) fn create(connection: Connection<'_>, config: ClientConfig) -> Result<Self, Error> {
+    pub(crate) fn create(connection: Connection<'_>, mut config: ClientConfig) -> Result<Self, Error> {
+        keep_reconnect_backoff(&mut config);
         let consumer = create_client(&config, connection.tokens)?;
         let staleness = Arc::new(StalenessDetector::new(connection));
         Ok(Self {
