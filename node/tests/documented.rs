@@ -87,16 +87,15 @@ fn every_event_is_explained() {
     assert!(unexplained.is_empty(), "docs/operations.md does not explain the events {unexplained:?}");
 }
 
-/// Each file that docs/architecture.md names or links must exist.
+/// Each file and crate that docs/architecture.md names must exist.
 #[test]
 fn every_file_of_the_architecture_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let architecture = fs::read_to_string(root.join("docs/architecture.md")).unwrap();
     let files: Vec<&str> =
-        architecture.split(['`', '(', ')']).filter(|word| word.ends_with(".rs") && !word.contains(' ')).collect();
+        architecture.split('`').skip(1).step_by(2).filter(|word| word.ends_with(".rs") || word.contains('/')).collect();
     assert!(files.len() > 12, "{files:?}");
-    let exists = |file: &str| root.join(file).is_file() || root.join("docs").join(file).is_file();
-    let missing: Vec<_> = files.iter().filter(|file| !exists(file)).collect();
+    let missing: Vec<_> = files.iter().filter(|file| !root.join(file).exists()).collect();
     assert!(missing.is_empty(), "docs/architecture.md names files that do not exist: {missing:?}");
 }
 
