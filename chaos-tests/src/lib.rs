@@ -4,7 +4,8 @@
 //! only what a user could see. From the top: `run` runs a scenario (`scenario`) on a fixture (`fixture`) built from the
 //! `harness` and a `broker`. The run yields an `observation`, which `invariants` turn into a `verdict`; `results` stores
 //! and tabulates verdicts. `bench` measures rather than checks. It is the only module that runs the pure crates
-//! directly, because their share of a node's CPU time cannot be seen from outside.
+//! directly, because their share of a node's CPU time cannot be seen from outside. `testing` has the cluster fixture and
+//! the scripted feed server of the integration tests.
 
 pub mod bench;
 pub mod broker;

@@ -1,5 +1,10 @@
 //! The configuration keys of connectors. Every connector class defines its keys as [`Key`]s in [`KeyTable`]s, and reads
 //! them with a [`KeyReader`]. Validation, redaction, the plugin API and the generated reference all use these definitions.
+//!
+//! | subject | files |
+//! |---|---|
+//! | defining a key; reading it | `key.rs`; `reader.rs` |
+//! | errors and warnings of validation | `findings.rs` |
 #![forbid(unsafe_code)]
 
 mod findings;

@@ -2,6 +2,12 @@
 //!
 //! A [`ConnectorClass`] validates a configuration and yields a [`Source`] or a [`Sink`], which opens tasks. Tasks know neither Raft
 //! nor Kafka. The node's two task loops own retries, transforms, converters, dead letters and metrics.
+//!
+//! | subject | files |
+//! |---|---|
+//! | declaring a class; its tasks | `class.rs`; `source.rs`, `sink.rs` |
+//! | what a task gets from its node; its errors | `context.rs`; `error.rs` |
+//! | the file source and sink | `file/` |
 #![forbid(unsafe_code)]
 
 mod class;

@@ -1,5 +1,5 @@
-//! What all parts of a node need at run time: the clocks, a channel that is bounded in bytes, supervised background jobs,
-//! the fault points of tests, and the description of an error's root cause.
+//! What all parts of a node need at run time: the clocks (`clock`), a channel that is bounded in bytes (`queue`), supervised
+//! background jobs (`supervise`), the fault points of tests (`faults`), and the description of an error's root cause (`cause`).
 #![forbid(unsafe_code)]
 
 pub mod cause;
