@@ -9,7 +9,7 @@ use tracing_subscriber::{
 };
 
 /// A path in the code, and its name for users. A filter may use any row, and a line shows the first one that matches.
-const NAMES: [(&str, &str); 17] = [
+const NAMES: [(&str, &str); 18] = [
     ("twinfeed_node", "twinfeed_node"),
     ("twinfeed_cluster", "twinfeed_node"),
     ("twinfeed_kafka", "twinfeed_node"),
@@ -24,6 +24,7 @@ const NAMES: [(&str, &str); 17] = [
     ("twinfeed_node::admin::error", "twinfeed_node::api::status"),
     ("twinfeed_node::pipeline::producer_init", "twinfeed_node::pipeline::opening"),
     ("twinfeed_node::pipeline::warm_up", "twinfeed_node::pipeline::actor"),
+    ("twinfeed_node::pipeline::warm_up", "twinfeed_node::pipeline::options"),
     ("twinfeed_kafka::kafka::metadata::client", "twinfeed_node::kafka::questions"),
     ("twinfeed_kafka::kafka::metadata::topic_client", "twinfeed_node::kafka::topics"),
     ("twinfeed_kafka::kafka::producer::client", "twinfeed_node::kafka::client"),
