@@ -46,7 +46,7 @@ pub(super) fn dial_options(prepared: &PreparedConfig) -> twinfeed_websocket::Dia
             plain: config.feeds.plain,
         },
         secrets: config.secrets.sources(),
-        ..feed::DialOptions::default()
+        ..twinfeed_websocket::DialOptions::default()
     };
     options.with_secret_access(prepared.secret_access.clone())
 }

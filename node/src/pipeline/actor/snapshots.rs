@@ -181,8 +181,10 @@ impl WriterActor {
         let options = self.stream_table.setup(stream).map(|setup| Arc::clone(&setup.feed_options)).unwrap_or_default();
         let (out, events) = twinfeed_websocket::inbox(&subscription.spec);
         let (session, handle) = twinfeed_websocket::Session::new(subscription.clone(), out);
-        let session =
-            session.with_context(twinfeed_websocket::StreamContext { options, ..feed::StreamContext::default() });
+        let session = session.with_context(twinfeed_websocket::StreamContext {
+            options,
+            ..twinfeed_websocket::StreamContext::default()
+        });
         let session = session.run().then(|()| pending()).boxed();
         let (further, own, others) = Default::default();
         let fetch = Fetch {
