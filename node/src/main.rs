@@ -51,6 +51,8 @@ enum Command {
 }
 
 pub(crate) fn main() -> ExitCode {
+    // The tools create Kafka clients of their own.
+    twinfeed_kafka::kafka::keep_openssl_at_exit();
     match Arguments::parse().command {
         Command::Node(args) => node::run(&args),
         Command::Standalone(args) => node::standalone::run(&args),

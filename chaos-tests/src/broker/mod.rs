@@ -231,6 +231,8 @@ fn answers(bootstrap: &str, within: Duration) -> bool {
 }
 
 fn client(bootstrap: &str) -> Result<BaseConsumer, rdkafka::error::KafkaError> {
+    // This is a test's first client. It keeps OpenSSL from freeing its state at exit, while later clients may still use it.
+    openssl_sys::init();
     ClientConfig::new()
         .set("bootstrap.servers", bootstrap)
         .set("reconnect.backoff.ms", "50")

@@ -4,6 +4,7 @@
 mod acls;
 mod commits;
 mod conversion;
+mod exit;
 mod limits;
 mod many;
 mod markers;

@@ -31,6 +31,7 @@ struct Mock {
 
 impl Mock {
     fn new() -> Self {
+        twinfeed_kafka::kafka::keep_openssl_at_exit();
         let cluster = MockCluster::new(2).expect("a mock cluster");
         cluster.create_topic("t", 1, 1).expect("a topic");
         cluster.partition_leader("t", 0, Some(LEADER)).expect("a leader");

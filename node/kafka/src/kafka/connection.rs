@@ -45,6 +45,7 @@ impl Connection<'_> {
 
     /// Returns the configuration of any client, with the passed-through properties that `keep` selects.
     pub(crate) fn config(&self, keep: impl Fn(&str) -> bool) -> ClientConfig {
+        keep_openssl_at_exit();
         let mut config = ClientConfig::new();
         config.set("client.id", "twinfeed").set("reconnect.backoff.ms", "50").set("reconnect.backoff.max.ms", "1000");
         if self.is_secured() {
@@ -77,6 +78,13 @@ impl Connection<'_> {
 /// is replaced instead (docs/adr/0033).
 pub(crate) fn keep_reconnect_backoff(config: &mut ClientConfig) {
     config.set("metadata.recovery.strategy", "none");
+}
+
+/// Keeps OpenSSL from freeing its state when the process exits. Clients are destroyed on threads that can outlive `main`, and
+/// would then crash the process. It has an effect only before librdkafka's first client has initialised OpenSSL.
+#[doc(hidden)]
+pub fn keep_openssl_at_exit() {
+    openssl_sys::init();
 }
 
 /// Creates a client of any kind, which logs in with `tokens` if there are any.

@@ -31,6 +31,8 @@ mod topic;
 
 pub use crate::deprecated::kafka::*;
 pub use crate::records::{Conversion, ConversionConfig, DeadLetters, SequenceCoverage, Target};
+#[doc(hidden)]
+pub use connection::keep_openssl_at_exit;
 pub use dry_run::{default_value, dry_run};
 pub use error::{Error, Retry, WriteError};
 pub use metadata::{SharedTopicClients, TopicCreation};

@@ -422,6 +422,7 @@ mod tests {
     /// After a refusal the partitions are queried in halves, and the first timeout expires between the two.
     #[test]
     fn partitions_that_miss_the_first_timeout_are_queried_again() {
+        crate::kafka::keep_openssl_at_exit();
         let cluster = MockCluster::new(1).expect("a mock cluster");
         cluster.create_topic("t", 2, 1).expect("a topic");
         let options = Options::new(ClusterId("test".to_owned()), cluster.bootstrap_servers());
