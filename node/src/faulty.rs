@@ -6,12 +6,13 @@ mod ordinary;
 
 use std::process::ExitCode;
 
-use twinfeed_node::{config, faults, node};
+use twinfeed_node::node;
+use twinfeed_runtime::faults;
 
 fn main() -> ExitCode {
     if let Err(error) = faults::arm() {
         node::print_error(&error);
-        return ExitCode::from(config::EXIT_CODE);
+        return ExitCode::from(twinfeed_settings::EXIT_CODE);
     }
     ordinary::main()
 }

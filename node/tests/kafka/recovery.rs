@@ -211,8 +211,8 @@ async fn wait_until(reader: &TailReader, within: Duration) {
 /// A slow machine makes fewer attempts, so it cannot fail this test.
 #[test]
 fn a_reader_backs_off_while_no_broker_answers() {
-    let nobody = Port::reserve().expect("a port");
-    let proxy = Proxy::start(([127, 0, 0, 1], 0).into(), nobody.on_loopback()).expect("a proxy");
+    let closed = Port::reserve().expect("a port");
+    let proxy = Proxy::start(([127, 0, 0, 1], 0).into(), closed.on_loopback()).expect("a proxy");
     let options = Options::new(ClusterId("test".to_owned()), proxy.address().to_string());
     let began = Instant::now();
     let _reader = TailReader::warm(&options, &Target::new("unreachable", STREAM)).expect("warm");

@@ -10,11 +10,16 @@ use twinfeed_chaos::{
 
 use crate::{DEADLINE, admin_address, lock_addresses, node_command, read, records, unpack};
 
-/// Returns the periods up to the last gap. The later ones depend on the time of the question.
-fn history(periods: &Value) -> &[Value] {
+/// Returns the periods up to the last gap. The later ones depend on the time of the question. Offsets are left out, because the
+/// fixture's records are loaded without the transaction markers that lay between them.
+fn history(periods: &Value) -> Vec<Value> {
     let periods = periods.as_array().unwrap();
     let last_gap = periods.iter().rposition(|it| it["state"] == "STATE_GAP" || it["state"] == "STATE_FILLED");
-    &periods[..=last_gap.expect("the fixture has a gap")]
+    let mut history = periods[..=last_gap.expect("the fixture has a gap")].to_vec();
+    for position in history.iter_mut().flat_map(|period| period["positions"].as_array_mut().unwrap()) {
+        position["offset"].take();
+    }
+    history
 }
 
 pub(crate) fn a_market_keeps_its_connectors_and_its_gaps(release: &str) {
