@@ -31,14 +31,21 @@ fn slow_writers_merge_on_the_same_connections_and_epochs_and_survive_a_kill_afte
     let events = |rig: &PlannedChangeFixture, kind: &str| -> Vec<_> {
         rig.cluster.admin.events().unwrap().into_iter().filter(|event| event.kind == kind).collect()
     };
-    let before = redundant_epochs(&rig);
+    redundant_epochs(&rig);
     rig.cluster.wait("all subscribers", || (rig.server.script().subscribers.len() == 2 * (OTHERS + 1)).then_some(()));
     rig.server.script().is_open = true;
+    // All writers create their topics and producers at once. A busy broker can take so long that an owner is replaced.
+    for name in redundant_epochs(&rig).keys() {
+        rig.cluster.wait_status(name, "a first commit", |status| status.records_committed > 0);
+    }
+    let before = redundant_epochs(&rig);
+    let [opened, earlier_merges] = ["subscription.opened", "writer.merged"].map(|kind| events(&rig, kind).len());
 
-    let merged =
-        rig.cluster.wait("three merges", || Some(events(&rig, "writer.merged")).filter(|events| events.len() >= 3));
+    let merged = rig.cluster.wait("three merges", || {
+        Some(events(&rig, "writer.merged").split_off(earlier_merges)).filter(|events| events.len() >= 3)
+    });
     assert_eq!(redundant_epochs(&rig), before);
-    assert_eq!(events(&rig, "subscription.opened").len(), 2 * (OTHERS + 1));
+    assert_eq!(events(&rig, "subscription.opened").len(), opened);
 
     rig.cluster.kill(&merged[0].node).unwrap();
     rig.cluster.wait("a takeover", || {
