@@ -83,7 +83,7 @@ impl Restored {
         let dir = unpack(release, fixture);
         let broker = Broker::start_own(&BrokerOptions::default()).unwrap();
         let more = feed_flags.iter().map(|flag| (*flag).to_owned()).collect();
-        let options = FeedOptions { rate: Some(50), repeats: 0.0, subscribers: 1, more, ..FeedOptions::default() };
+        let options = FeedOptions { rate: Some(10), repeats: 0.0, subscribers: 1, more, ..FeedOptions::default() };
         let feed = Feed::start(dir.path(), Ipv4Addr::LOCALHOST.into(), &options).unwrap();
         let start = |name: &&str| {
             let mut command = node_command(&dir.path().join(name));
