@@ -10,7 +10,7 @@ use twinfeed_chaos::{
     testing::TestCluster,
 };
 
-use crate::venues::venues::{STEP_MAX, Venues};
+use crate::venues::fixture::{STEP_MAX, Venues};
 
 const NAME: &str = "jetstream";
 const NODES: [&str; 3] = ["n1", "n2", "n3"];

@@ -2,7 +2,7 @@
 //! are in `servers`; they enforce each venue's rules, and note every one that a client breaks.
 
 mod cursors;
+mod fixture;
 mod probes;
 mod recipes;
 mod snapshots;
-mod venues;

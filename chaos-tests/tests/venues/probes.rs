@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::Value;
 use twinfeed_chaos::harness::binary;
 
-use crate::venues::venues::{Config, Venues};
+use crate::venues::fixture::{Config, Venues};
 
 /// The venues that must become redundant by the advice, or be reported as needing a login.
 const SUCCESSES_MIN: usize = 24;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use twinfeed_chaos::harness::wait_for;
 
-use crate::venues::venues::{RECIPES, RETIRED_RECIPES, STEP_MAX, Venues};
+use crate::venues::fixture::{RECIPES, RETIRED_RECIPES, STEP_MAX, Venues};
 
 /// The recipe that has no imitation, because `tests/servers` runs it against the real server.
 const NOT_IMITATED: &str = "nats.json";

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use twinfeed_chaos::harness::wait_for;
 
-use crate::venues::venues::{STEP_MAX, Venues};
+use crate::venues::fixture::{STEP_MAX, Venues};
 
 const NAME: &str = "bitmex";
 

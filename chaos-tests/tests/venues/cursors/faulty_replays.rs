@@ -10,7 +10,7 @@ use twinfeed_chaos::{
 };
 
 use super::replaying_server::{DISORDERED, EARLY, ENVELOPE, FORGETFUL, Replays};
-use crate::venues::venues::STEP_MAX;
+use crate::venues::fixture::STEP_MAX;
 
 fn topic(name: &str) -> String {
     format!("replays-{name}-{}", std::process::id())
