@@ -96,6 +96,13 @@ impl<P> Joining<P> {
         Some((sample, frame))
     }
 
+    /// Removes all buffered frames, as if they had not arrived.
+    pub(crate) fn take_frames(&mut self) -> VecDeque<(FrameSample, Frame<P>)> {
+        self.received -= self.frames.len() as u64;
+        self.bytes = 0;
+        std::mem::take(&mut self.frames)
+    }
+
     /// Brings the next attempt forward, because a mark has arrived.
     pub(crate) fn note_evidence(&mut self) {
         self.has_new_evidence = true;

@@ -4,6 +4,7 @@
 //! the snapshot on, without waiting for alignment. They are recognised by names that occur only in the new configuration.
 
 use super::Merge;
+use crate::joining::Joining;
 use crate::slots::SlotSet;
 use crate::window::WindowEntry;
 use crate::{Frame, Side};
@@ -29,7 +30,20 @@ impl<P> Merge<P> {
     /// Notes that this side's next subscription has channels with these names, which the other side lacks.
     pub fn names_added(&mut self, side: Side, names: &[String]) {
         let names = names.iter().filter(|name| !name.is_empty()).map(|name| name.to_ascii_lowercase().into_bytes());
-        self.added = Some(AddedNames { side, names: names.collect() });
+        if self.added.replace(AddedNames { side, names: names.collect() }).is_none() && self.has_reference(side) {
+            self.write_buffered_additions(side);
+        }
+    }
+
+    /// Writes the frames of added channels that have arrived already: a standby can learn of a change before its owner does.
+    fn write_buffered_additions(&mut self, side: Side) {
+        for (sample, frame) in self.joining_mut(side).map(Joining::take_frames).unwrap_or_default() {
+            if self.is_added(side, &frame) && !self.window.has(frame.fingerprint) {
+                self.write_added(side, frame, sample.at_ms);
+            } else if let Some(joining) = self.joining_mut(side) {
+                joining.push(sample, frame);
+            }
+        }
     }
 
     /// Returns whether this frame belongs to an added channel and is not in the stream yet.

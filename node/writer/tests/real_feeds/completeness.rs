@@ -143,6 +143,23 @@ fn a_symbol_that_is_added_to_a_slow_book_starts_with_its_snapshot() {
 }
 
 #[test]
+fn an_added_symbol_starts_with_its_snapshot_if_the_standby_applies_the_change_first() {
+    let mut cluster = redundant(Feed { content: Content::Book, ..Feed::plain(0.2) }, 0);
+    cluster.run_ms(30_000);
+    cluster.disconnect(1);
+    cluster.run_ms(250);
+    let added = [r#"{"type":"snapshot","book":"ETH","id":0}"#, r#"{"type":"update","book":"ETH","id":1}"#];
+    cluster.send_to(1, added[0]);
+    cluster.run_ms(500);
+    cluster.give(0, Input::Resubscribes(STREAM));
+    cluster.learn(0, Fact::NamesAdded { stream: STREAM, names: vec!["ETH".to_owned()] });
+    cluster.send_to(1, added[1]);
+    cluster.run_ms(30_000);
+    assert_exact(&mut cluster);
+    assert_eq!(payloads(&cluster, "ETH"), added);
+}
+
+#[test]
 fn first_messages_that_only_a_reconnected_primary_has_are_written_or_reported() {
     for after_ms in [250, 1_000, 3_000] {
         let mut cluster = redundant(Feed::plain(50.0), 0);
