@@ -164,7 +164,16 @@ impl BrokerCluster {
             let proxied = options.proxies.map(|at| Proxied { port: proxied[position], advertised: at[position] });
             let controllers = &controllers[..options.controllers];
             let port = ports[position];
-            let properties = Properties { position, host, port, brokers: BROKERS, controllers, proxied, guarded: None };
+            let properties = Properties {
+                position,
+                host,
+                port,
+                brokers: BROKERS,
+                controllers,
+                proxied,
+                guarded: None,
+                session_ms: super::SHORT_SESSION_MS,
+            };
             brokers
                 .push(BrokerProcess::format(software, position + 1, &[], |directory| Ok(properties.text(directory)))?);
         }

@@ -53,6 +53,11 @@ pub enum Error {
     },
 }
 
+/// The session timeout of a broker that a test may restart: it is admitted again only after its previous session has expired.
+const SHORT_SESSION_MS: u64 = 2_000;
+/// The session timeout of a broker that tests share. If a busy machine lets it expire, no partition has a leader.
+const SHARED_SESSION_MS: u64 = 30_000;
+
 /// Listeners and JVM settings of a broker.
 #[derive(Debug, Clone, Copy)]
 pub struct BrokerOptions {
@@ -92,13 +97,13 @@ impl Broker {
                 Err(Error::NotReady { log: format!("no answer from {bootstrap}") })
             };
         }
-        Self::start_own(&BrokerOptions::default())
+        Self::start_on(&cached_software()?, &BrokerOptions::default(), SHARED_SESSION_MS)
     }
 
     /// Starts a dedicated broker, for tests that need special listeners or inject faults.
     pub fn start_own(options: &BrokerOptions) -> Result<Self, Error> {
         let software = cached_software()?.long_lived(options.long_lived);
-        Self::start_on(&software, options)
+        Self::start_on(&software, options, SHORT_SESSION_MS)
     }
 
     /// Returns the broker of this test process, started on the first call. It stops with the process.
@@ -149,14 +154,22 @@ impl Broker {
         self.own("resumed")?.resume()
     }
 
-    fn start_on(software: &KafkaInstall, options: &BrokerOptions) -> Result<Self, Error> {
+    fn start_on(software: &KafkaInstall, options: &BrokerOptions, session_ms: u64) -> Result<Self, Error> {
         let host = options.host;
         let ports = reserve_ports(5)?;
         let [port, controller, proxied, sasl, certificates] = std::array::from_fn(|n| ports[n].number());
         let proxied = options.proxy.map(|advertised| Proxied { port: proxied, advertised });
         let guarded = options.guarded.then_some(SecurePorts { sasl, certificates });
-        let properties =
-            Properties { position: 0, host, port, brokers: 1, controllers: &[controller], proxied, guarded };
+        let properties = Properties {
+            position: 0,
+            host,
+            port,
+            brokers: 1,
+            controllers: &[controller],
+            proxied,
+            guarded,
+            session_ms,
+        };
         let credentials = if options.guarded { SecurePorts::credentials().to_vec() } else { Vec::new() };
         let mut own = BrokerProcess::format(software, 1, &credentials, |directory| {
             if options.guarded {
@@ -202,7 +215,8 @@ impl Broker {
 fn cached_software() -> Result<KafkaInstall, Error> {
     let software = KafkaInstall::new()?;
     let remembered = cache::filled(&format!("kafka-{}-started", jars::KAFKA_VERSION), |directory| {
-        let mut first = Broker::start_on(&software.writing_cache(directory), &BrokerOptions::default())?;
+        let mut first =
+            Broker::start_on(&software.writing_cache(directory), &BrokerOptions::default(), SHORT_SESSION_MS)?;
         let own = first.own("stopped")?;
         KafkaInstall::cache_storage(&own.directory().join("data"), directory)?;
         Ok(own.stop()?)

@@ -22,6 +22,8 @@ pub(super) struct Properties<'a> {
     pub(super) proxied: Option<Proxied>,
     /// Listeners that require authentication.
     pub(super) guarded: Option<SecurePorts>,
+    /// How long the controller waits for a heartbeat before it fences the broker.
+    pub(super) session_ms: u64,
 }
 
 /// A second listener, advertised under a proxy's address so that metadata directs the proxy's clients back to the proxy.
@@ -33,11 +35,10 @@ pub(super) struct Proxied {
 
 impl Properties<'_> {
     /// Returns `server.properties` for a combined broker and controller, tuned for a quick start: no rebalance delay,
-    /// one partition per internal topic (so one broker coordinates all transactions), and a short session timeout,
-    /// because a restarted broker is admitted only after its previous session has expired. Data is replicated to all
+    /// and one partition per internal topic (so one broker coordinates all transactions). Data is replicated to all
     /// brokers, at most three, and acknowledged by a majority.
     pub(super) fn text(&self, directory: &Path) -> String {
-        let Self { position, host, port, brokers, controllers, proxied, guarded } = self;
+        let Self { position, host, port, brokers, controllers, proxied, guarded, session_ms } = self;
         let replicas = (*brokers).min(3);
         let in_sync_min = (*brokers).min(3).div_ceil(2);
         let voters: Vec<String> =
@@ -81,7 +82,7 @@ impl Properties<'_> {
              share.coordinator.state.topic.replication.factor={replicas}\n\
              share.coordinator.state.topic.min.isr={in_sync_min}\n\
              group.initial.rebalance.delay.ms=0\n\
-             broker.session.timeout.ms=2000\n\
+             broker.session.timeout.ms={session_ms}\n\
              broker.heartbeat.interval.ms=400\n\
              replica.fetch.backoff.ms=50\n\
              log.cleaner.enable=false\n{rights}",
@@ -101,8 +102,16 @@ mod tests {
     #[test]
     fn three_brokers_replicate_everything_and_need_two_acks() {
         let host = IpAddr::V4(Ipv4Addr::LOCALHOST);
-        let one =
-            Properties { position: 0, host, port: 1, brokers: 1, controllers: &[2], proxied: None, guarded: None };
+        let one = Properties {
+            position: 0,
+            host,
+            port: 1,
+            brokers: 1,
+            controllers: &[2],
+            proxied: None,
+            guarded: None,
+            session_ms: 2_000,
+        };
         let text = one.text(Path::new("/d"));
         assert!(
             text.contains("\nmin.insync.replicas=1\n") && text.contains("\ndefault.replication.factor=1\n"),
