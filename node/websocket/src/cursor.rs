@@ -149,7 +149,10 @@ fn integer(cursor: &str) -> Option<u128> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use twinfeed_model::message_match::Pointer;
+    use twinfeed_model::{
+        frame::{Frame, FrameKind},
+        message_match::Pointer,
+    };
 
     fn spec(rewind: u64) -> CursorSpec {
         CursorSpec {
@@ -177,6 +180,22 @@ mod tests {
             (&["10", "90", "80", "95"], 11, "84"),
         ] {
             assert_eq!(after(committed, rewind).value.as_deref(), Some(expected), "{committed:?}");
+        }
+    }
+
+    #[test]
+    fn a_replay_of_disordered_cursors_passes_on_nothing_from_before_the_last_record() {
+        let cursor_of = |n: u64| if n.is_multiple_of(5) { n - 100 } else { n };
+        for (first, last) in (1_000..1_005).flat_map(|first| (first + 6..first + 320).map(move |last| (first, last))) {
+            let committed: Vec<_> = (first..=last).map(|n| cursor_of(n).to_string()).collect();
+            let mut point = ResumePoint::after(&committed, &spec(1), 0);
+            let from: u64 = point.value.as_deref().expect("a cursor").parse().expect("an integer");
+            let frame = |n| Frame { kind: FrameKind::Text, payload: "{}".into(), received_at_ns: n };
+            let replayed = (500..last + 10).filter(|n| cursor_of(*n) >= from);
+            let passed = replayed.filter_map(|n| point.replay.take(cursor_of(n).into(), frame(n)));
+            let passed: Vec<u64> = passed.map(|frame| frame.received_at_ns).collect();
+            assert!(passed.first().is_some_and(|n| *n > last), "records {first} to {last}: {passed:?}");
+            assert!(point.replay.take_has_dropped_doubtful(), "records {first} to {last}: a gap must follow");
         }
     }
 

@@ -31,6 +31,8 @@ pub(super) struct ReplayStart {
     oldest_known: u128,
     /// Further cursors to skip, because the merge must not take their messages as proof that nothing is missing.
     withheld: BTreeSet<u128>,
+    /// Until the replay reaches a withheld cursor, lower cursors than this may belong to messages from before those records.
+    unplaced_below: u128,
     held: VecDeque<Frame>,
     held_bytes: usize,
     /// The cursors of the held messages at the start of the period and now.
@@ -42,7 +44,8 @@ pub(super) struct ReplayStart {
 
 impl ReplayStart {
     pub(super) fn new(requested: u128, oldest_known: u128, withheld: BTreeSet<u128>) -> Self {
-        Self { is_under_way: true, requested, oldest_known, withheld, ..Self::default() }
+        let unplaced_below = withheld.last().copied().unwrap_or(0);
+        Self { is_under_way: true, requested, oldest_known, withheld, unplaced_below, ..Self::default() }
     }
 
     /// Returns whether messages may still be skipped. The connection's marks wait meanwhile.
@@ -66,7 +69,11 @@ impl ReplayStart {
             }
             return None;
         }
-        self.oldest_known = 0;
+        if cursor < self.unplaced_below && !self.withheld.contains(&cursor) {
+            self.hold(cursor, frame);
+            return None;
+        }
+        (self.oldest_known, self.unplaced_below) = (0, 0);
         self.has_dropped_doubtful |= self.progress.take().is_some();
         self.held = VecDeque::new();
         if self.withheld.contains(&cursor) {
@@ -97,7 +104,8 @@ impl ReplayStart {
         }
         let is_approaching = self.progress.is_some_and(|(before, latest)| {
             let periods_max = if latest < self.oldest_known / 2 { PERIODS_OF_SMALL_CURSORS_MAX } else { PERIODS_MAX };
-            latest.saturating_sub(before).saturating_mul(periods_max) >= self.oldest_known - latest
+            let advance = latest.saturating_sub(before).saturating_mul(periods_max);
+            latest < self.oldest_known && advance >= self.oldest_known - latest
         });
         if !is_approaching && !mem::take(&mut self.has_withheld_in_period) {
             return self.end();
@@ -154,5 +162,12 @@ mod tests {
         let replay = || ReplayStart::new(5, 5, BTreeSet::from([5, 7, 9]));
         assert_eq!(passed(&mut replay(), &[&[5, 9, 6, 7, 10, 9]]), [6, 10, 9]);
         assert_eq!(passed(&mut replay(), &[&[5, 6], &[8], &[9]]), [6, 8, 9]);
+    }
+
+    #[test]
+    fn messages_before_the_first_withheld_cursor_are_written_only_if_it_never_comes() {
+        let replay = || ReplayStart::new(5, 5, BTreeSet::from([5, 9, 90]));
+        assert_eq!(passed(&mut replay(), &[&[6, 7, 9, 8, 91]]), [8, 91]);
+        assert_eq!(passed(&mut replay(), &[&[10, 11], &[12]]), [10, 11, 12]);
     }
 }
