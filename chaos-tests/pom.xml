@@ -14,5 +14,11 @@
       <artifactId>kafka_2.13</artifactId>
       <version>4.3.0</version>
     </dependency>
+    <!-- Without a binding for SLF4J, a broker logs nothing. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-simple</artifactId>
+      <version>1.7.36</version>
+    </dependency>
   </dependencies>
 </project>

@@ -15,6 +15,13 @@ const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 const LONG_LIVED: [&str; 4] = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
 /// Disables the optimising compiler, which would compete with the code under test for most of a broker's short life.
 const SHORT_LIVED: [&str; 4] = ["-Xms64m", "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+/// Logs warnings, and the controller's decisions, such as fencing a broker. Times have the format of the nodes' logs.
+const LOGGING: [&str; 4] = [
+    "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+    "-Dorg.slf4j.simpleLogger.log.org.apache.kafka.controller=info",
+    "-Dorg.slf4j.simpleLogger.showDateTime=true",
+    "-Dorg.slf4j.simpleLogger.dateTimeFormat=yyyy-MM-dd'T'HH:mm:ss.SSSXXX",
+];
 /// The file with a cluster's initial features.
 const FEATURES: &str = "bootstrap.checkpoint";
 /// Archive of verified classes. A different Java version ignores it and starts as slowly as without it.
@@ -62,7 +69,7 @@ impl KafkaInstall {
     /// Returns the command line that runs a Kafka class.
     pub(super) fn java(&self, class: &str) -> Vec<String> {
         let options = if self.long_lived { LONG_LIVED } else { SHORT_LIVED };
-        let options = options.into_iter().map(str::to_owned).chain(self.classes.clone());
+        let options = options.into_iter().chain(LOGGING).map(str::to_owned).chain(self.classes.clone());
         let class = ["-cp".to_owned(), self.jars.join("*").display().to_string(), class.to_owned()];
         ["java".to_owned()].into_iter().chain(options).chain(class).collect()
     }
