@@ -80,8 +80,8 @@ fn start_node() -> TestCluster {
     TestCluster::start_with(1, &[("TWINFEED_SECRETS__BACKUP_KEY", &"0123456789abcdef".repeat(2))])
 }
 
-fn start_stream(cluster: &Cluster, topic: &str, keys: &[(&'static str, &str)]) -> Feed {
-    let options = FeedOptions { rate: Some(100), subscribers: 1, ..FeedOptions::default() };
+fn start_stream(cluster: &Cluster, topic: &str, repeats: f64, keys: &[(&'static str, &str)]) -> Feed {
+    let options = FeedOptions { rate: Some(100), subscribers: 1, repeats, ..FeedOptions::default() };
     let feed = Feed::start(cluster.dir(), Ipv4Addr::LOCALHOST.into(), &options).unwrap();
     let mut config = vec![
         ("websocket.url", feed.url("a")),
@@ -144,7 +144,7 @@ fn a_gap_is_flagged_in_every_partition_and_is_still_known_after_the_loss_of_ever
     let topic = unique("coverage");
     let partitions = PARTITIONS.to_string();
     let keys = [("twinfeed.partition", "spread"), ("topic.creation.default.partitions", partitions.as_str())];
-    let _feed = start_stream(&old, &topic, &keys);
+    let _feed = start_stream(&old, &topic, 0.3, &keys);
     assert_eq!(wait_complete(&old), (0, Vec::new()));
 
     let run = |cluster: &Cluster, arguments: &str| {
@@ -183,7 +183,8 @@ fn an_idle_stream_says_that_it_is_complete() {
     let topic = unique("coverage-idle");
     let gap_topic = format!("{topic}-gaps");
     let keys = [("twinfeed.gap.topic.name", gap_topic.as_str()), ("twinfeed.gap.heartbeat.interval.ms", "1000")];
-    let feed = start_stream(&cluster, &topic, &keys);
+    // A connection that falls silent after a repeat may be stuck, so the silence would be unknown.
+    let feed = start_stream(&cluster, &topic, 0.0, &keys);
     wait_complete(&cluster);
     feed.pause().unwrap();
     let silent_ms = now_ms();
