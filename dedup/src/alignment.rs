@@ -21,8 +21,10 @@ const LACKING_ONE_IN: usize = 64;
 /// A side omits messages if the other has at least this many times more unmatched ones. If the numbers are closer, the
 /// two sides carry different bytes instead.
 const LOPSIDED: usize = 4;
-/// Maximum number of offsets to try. The true offset is among those with the most votes.
+/// Number of offsets with the most votes that are tried.
 const OFFSETS_MAX: usize = 3;
+/// Votes that are further from the most frequent offset do not count towards the mean.
+const SCATTER_MAX: u64 = 256;
 
 /// A pair of positions such that `ring[..ring]` and `joiner[..joiner]` end at the same point in the feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -241,7 +243,8 @@ fn tallies(joiner: &[Fingerprint], ring: &[Fingerprint]) -> HashMap<Fingerprint,
 }
 
 /// Returns the offsets (`ring` position minus `joiner` position) that have enough votes, most votes first, each with
-/// the `joiner` positions that voted for it.
+/// the `joiner` positions that voted for it. If the sides differ in order, the votes scatter around the true offset, so their
+/// mean is a candidate too.
 fn elect_offsets(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Vec<usize>)> {
     let mut votes: HashMap<i64, Vec<usize>, BuildFoldingHasher> = HashMap::default();
     for anchor in common(joiner, ring) {
@@ -250,7 +253,11 @@ fn elect_offsets(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Vec<
     let mut offsets: Vec<_> = votes.into_iter().filter(|(_, votes)| votes.len() >= VOTES_MIN).collect();
     // Break ties by offset, so that the result does not depend on the map's iteration order.
     offsets.sort_unstable_by_key(|(offset, votes)| std::cmp::Reverse((votes.len(), *offset)));
-    offsets.truncate(OFFSETS_MAX);
+    let near = || offsets.iter().filter(|(offset, _)| offset.abs_diff(offsets[0].0) <= SCATTER_MAX);
+    let sum: i64 = near().map(|(offset, votes)| offset * votes.len() as i64).sum();
+    let mean = (sum as f64 / near().map(|(_, votes)| votes.len()).sum::<usize>() as f64).round() as i64;
+    let mut ranks = 0..;
+    offsets.retain(|(offset, _)| ranks.next() < Some(OFFSETS_MAX) || *offset == mean);
     offsets
 }
 
@@ -346,6 +353,20 @@ mod tests {
         let before: std::collections::BTreeSet<u128> = late[..cut.joiner].iter().copied().collect();
         assert!(before.into_iter().eq(0..cut.ring as u128), "{cut:?}");
         assert!(cut.ring > 380, "{cut:?}");
+    }
+
+    /// Each side shuffles every block of 100 messages differently, and one message in ten is a repeat.
+    #[test]
+    fn a_cut_is_found_between_shuffled_blocks() {
+        let shuffled = |blocks: Range<u128>, seed: u64| {
+            let mut numbers: Vec<u128> = (blocks.start * 100..blocks.end * 100).collect();
+            numbers.sort_by_key(|n| (n / 100, xxhash_rust::xxh3::xxh3_64_with_seed(&n.to_le_bytes(), seed)));
+            feed(numbers.into_iter().map(|n| if n % 10 == 0 { n % 70 } else { n }))
+        };
+        for seed in 0..20 {
+            let cut = find_cut(&shuffled(3..80, seed), &shuffled(0..81, seed + 100), |run| run.is_sure);
+            assert_eq!(cut, Some(CleanCut { ring: 8_000, joiner: 7_700 }), "seed {seed}");
+        }
     }
 
     /// One message in three is on a channel that is omitted unless `of_all`; one in five is a repeat.

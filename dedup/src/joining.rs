@@ -27,6 +27,15 @@ pub(crate) struct ReplayProgress {
     pub(crate) new_since_ms: Option<u64>,
 }
 
+/// What is known about a subscription that was read beside its predecessor; see `merge::handover`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Overlap {
+    /// How far the stream was complete when the predecessor ended.
+    pub(crate) complete_through_ms: u64,
+    /// The frames that were set aside have reached the merge by this time.
+    pub(crate) delivered_by_ms: u64,
+}
+
 #[derive(Debug)]
 pub(crate) struct Joining<P> {
     frames: VecDeque<(FrameSample, Frame<P>)>,
@@ -53,6 +62,7 @@ pub(crate) struct Joining<P> {
     /// It lost its alignment by falling too far behind. Its frames are a backlog until its side is known to have caught up.
     pub(crate) lags: bool,
     pub(crate) replay: ReplayProgress,
+    pub(crate) overlap: Option<Overlap>,
 }
 
 impl<P> Joining<P> {
@@ -74,6 +84,7 @@ impl<P> Joining<P> {
             since_ms,
             lags: false,
             replay: ReplayProgress::default(),
+            overlap: None,
         }
     }
 

@@ -199,6 +199,11 @@ impl LagMonitor {
         found
     }
 
+    /// Notes that this side has delivered the same messages as the joining one since this time.
+    pub(crate) fn agreed_since(&mut self, side: Side, at_ms: u64) {
+        self.solo[side.index()].agreed_since(at_ms);
+    }
+
     /// Backdates the start of the period in which this side is the only one, if it is.
     pub(crate) fn backdate_solo(&mut self, side: Side, at_ms: u64) {
         self.solo[side.index()].backdate(at_ms);

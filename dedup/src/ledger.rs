@@ -14,13 +14,14 @@ use crate::{Confirmation, SubscriptionId};
 
 /// A server is assumed to send a message to all its connections within this time.
 pub(crate) const SKEW_MS: u64 = 500;
-/// A server is assumed to act on a subscription message that it does not acknowledge within this time of reading it.
+/// A server is assumed to act on a subscription message within this time of reading or acknowledging it.
 pub(crate) const ALLOWANCE_MS: u64 = 4_000;
 
 impl Confirmation {
-    /// Returns how long after its `Subscribed` mark a subscription has taken effect at the latest.
+    /// Returns how long after its `Subscribed` mark a subscription has taken effect at the latest. That is the same for
+    /// every confirmation: a server may acknowledge before it acts, and may start the symbols of one request one after another.
     pub fn allowance_ms(self) -> u64 {
-        if self == Self::Acknowledged { SKEW_MS } else { ALLOWANCE_MS }
+        ALLOWANCE_MS
     }
 }
 
@@ -44,8 +45,7 @@ pub struct Gap {
 struct Claim {
     id: SubscriptionId,
     opened_ms: u64,
-    /// The time of the `Subscribed` mark, and its confirmation.
-    subscribed: Option<(u64, Confirmation)>,
+    is_subscribed: bool,
     /// When the subscription took effect at the latest.
     effective_ms: u64,
     /// The claim does not begin before this time, because an earlier frame was discarded.
@@ -118,7 +118,7 @@ impl Ledger {
         self.claims.push(Claim {
             id,
             opened_ms: now_ms,
-            subscribed: None,
+            is_subscribed: false,
             effective_ms: u64::MAX,
             discarded_until_ms: 0,
             through_ms: 0,
@@ -130,19 +130,17 @@ impl Ledger {
     }
 
     /// Handles the `Subscribed` mark.
-    pub(crate) fn subscribed(&mut self, id: SubscriptionId, at_ms: u64, confirmation: Confirmation) {
-        let allowance_ms = if self.has(LedgerBug::NoAllowance) { 0 } else { confirmation.allowance_ms() };
+    pub(crate) fn subscribed(&mut self, id: SubscriptionId, at_ms: u64) {
+        let allowance_ms = if self.has(LedgerBug::NoAllowance) { 0 } else { ALLOWANCE_MS };
         let Some(claim) = self.claim_mut(id) else { return };
         let effective_ms = at_ms + allowance_ms;
-        claim.subscribed = Some((at_ms, confirmation));
+        claim.is_subscribed = true;
         claim.effective_ms = claim.effective_ms.min(effective_ms.max(claim.opened_ms + SKEW_MS));
     }
 
-    /// Ends the allowance of a subscription that delivers live data, unless other channels may still be missing.
+    /// Ends the allowance of a subscription that supplies no marks, and is presumed to take effect with its first data.
     pub(crate) fn delivers_live_data(&mut self, id: SubscriptionId, now_ms: u64) {
-        if let Some(claim) = self.claim_mut(id)
-            && claim.subscribed.is_some_and(|(_, confirmation)| confirmation != Confirmation::SeveralRequests)
-        {
+        if let Some(claim) = self.claim_mut(id) {
             claim.effective_ms = claim.effective_ms.min(now_ms);
         }
     }
@@ -358,6 +356,11 @@ impl Ledger {
         self.committed_ms
     }
 
+    /// Returns the end of the complete period, whether or not its records are committed.
+    pub(crate) fn proven_through_ms(&self) -> Option<u64> {
+        self.through_ms
+    }
+
     pub(crate) fn has_begun(&self) -> bool {
         self.through_ms.is_some()
     }
@@ -370,7 +373,7 @@ impl Ledger {
     pub(crate) fn can_continue(&self, id: SubscriptionId) -> bool {
         let is_joined = |claim: &Claim| self.through_ms.is_some_and(|through_ms| claim.begins_ms() <= through_ms);
         self.has(LedgerBug::RedundantWithoutClaim)
-            || self.claim(id).is_some_and(|claim| claim.subscribed.is_some() && is_joined(claim))
+            || self.claim(id).is_some_and(|claim| claim.is_subscribed && is_joined(claim))
     }
 
     /// Returns when the subscription's claim begins, if that is still ahead of the complete period. An `Alive` mark past

@@ -46,7 +46,7 @@ fn claims_join_only_if_the_first_is_alive_when_the_second_takes_effect() {
     for (alive_ms, gaps) in [(9_000, vec![]), (8_999, vec![(8_999, 9_000)])] {
         let mut ledger = begun();
         ledger.open(SECOND, 4_900);
-        ledger.subscribed(SECOND, 5_000, Confirmation::SeveralRequests);
+        ledger.subscribed(SECOND, 5_000);
         prove_alive(&mut ledger, FIRST, alive_ms);
         assert_eq!(ledger.can_continue(SECOND), gaps.is_empty());
         ledger.set_closed(FIRST, true);

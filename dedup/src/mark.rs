@@ -12,7 +12,7 @@ pub enum Mark {
     Subscribed {
         /// When the proof arrived.
         at_ms: u64,
-        /// How much work the server may have left.
+        /// How far the server has confirmed the subscription.
         confirmation: Confirmation,
     },
     /// The connection worked at this time, and everything that the server had written by then has been read.
@@ -20,6 +20,9 @@ pub enum Mark {
         /// When the ping was sent whose answer has arrived.
         at_ms: u64,
     },
+    /// Whether the server answers pings. If it does not, `Alive` marks rest on the arrival of data. The merge ignores this.
+    #[doc(hidden)]
+    AnswersPings(bool),
 }
 
 /// How far the server has confirmed a subscription. A server may answer a ping before it has acted on earlier messages.
@@ -28,7 +31,7 @@ pub enum Mark {
 pub enum Confirmation {
     /// The server has acknowledged every subscription message.
     Acknowledged,
-    /// There was at most one subscription message, so live data shows that it has taken effect.
+    /// There was at most one subscription message.
     SingleRequest,
     /// There were several subscription messages, and the server may still be working on some of them.
     SeveralRequests,

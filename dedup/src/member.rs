@@ -6,13 +6,14 @@ use std::collections::VecDeque;
 
 use crate::hold_rules::Standing;
 use crate::joining::Joining;
+use crate::ledger::ALLOWANCE_MS;
 
 use crate::evidence::FrameSample;
 use crate::probation::{HeldFrame, Probation, Trust};
 use crate::recurring::WrittenKinds;
 use crate::ring::Ring;
 use crate::slots::Slot;
-use crate::{Confirmation, Fingerprint, Mark, Shape, SubscriptionId};
+use crate::{Fingerprint, Mark, Shape, SubscriptionId};
 
 /// One of the two inputs of a stream. A side outlives the subscriptions that it has over time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -66,7 +67,10 @@ pub(crate) struct MergeInput<P> {
     pub(crate) suspects: Vec<FrameSample>,
     /// The subscription supplies marks. Otherwise they are presumed.
     pub(crate) has_marks: bool,
-    pub(crate) subscribed: Option<Subscribed>,
+    /// The time of the `Subscribed` mark.
+    pub(crate) subscribed_ms: Option<u64>,
+    /// When a mark first showed the subscription to be alive after its allowance; `u64::MAX` until then.
+    pub(crate) proven_at_ms: u64,
     /// The time of the latest `Alive` mark.
     pub(crate) alive_ms: u64,
     /// Without marks: the index and the time of the latest frame, until the ledger has them.
@@ -77,13 +81,6 @@ pub(crate) struct MergeInput<P> {
     pub(crate) omission: Option<Omission>,
     /// For a young subscription that follows a gap: the kinds that it has written.
     pub(crate) first_kinds: Option<WrittenKinds>,
-}
-
-/// A subscription's `Subscribed` mark.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Subscribed {
-    pub(crate) at_ms: u64,
-    pub(crate) confirmation: Confirmation,
 }
 
 /// A subscription has delivered nothing since `since_ms`, soon after it was the only one from `from_ms` to `to_ms`.
@@ -142,7 +139,8 @@ impl<P> MergeInput<P> {
             held: VecDeque::new(),
             suspects: Vec::new(),
             has_marks: false,
-            subscribed: Some(Subscribed { at_ms: now_ms, confirmation: Confirmation::SingleRequest }),
+            subscribed_ms: Some(now_ms),
+            proven_at_ms: u64::MAX,
             alive_ms: 0,
             presumed_alive: None,
             unconfirmed_repeat: None,
@@ -154,23 +152,24 @@ impl<P> MergeInput<P> {
     /// Sets whether the subscription supplies marks, before it has supplied any.
     pub(crate) fn expect_marks(&mut self, has_marks: bool) {
         self.has_marks = has_marks;
-        let presumed = Subscribed { at_ms: self.opened_ms, confirmation: Confirmation::SingleRequest };
-        self.subscribed = (!has_marks).then_some(presumed);
+        self.subscribed_ms = (!has_marks).then_some(self.opened_ms);
     }
 
-    pub(crate) fn note_mark(&mut self, mark: Mark) {
+    pub(crate) fn note_mark(&mut self, mark: Mark, now_ms: u64) {
         self.has_marks = true;
         match mark {
-            Mark::Subscribed { at_ms, confirmation } => {
-                self.subscribed.get_or_insert(Subscribed { at_ms, confirmation });
-            }
+            Mark::Subscribed { at_ms, .. } => self.subscribed_ms = self.subscribed_ms.or(Some(at_ms)),
             Mark::Alive { at_ms } => self.alive_ms = self.alive_ms.max(at_ms),
+            Mark::AnswersPings(_) => {}
+        }
+        if self.proven_since_ms().is_some() {
+            self.proven_at_ms = self.proven_at_ms.min(now_ms);
         }
     }
 
     /// Returns when the subscription has taken effect at the latest; `None` while it is still subscribing.
     pub(crate) fn ready_ms(&self) -> Option<u64> {
-        self.subscribed.map(|subscribed| subscribed.at_ms + subscribed.confirmation.allowance_ms())
+        self.subscribed_ms.map(|at_ms| at_ms + ALLOWANCE_MS)
     }
 
     /// Like [`Self::ready_ms`], once the subscription has been alive past that time.
@@ -178,13 +177,10 @@ impl<P> MergeInput<P> {
         self.ready_ms().filter(|ready_ms| self.alive_ms >= *ready_ms)
     }
 
-    /// Returns the time until which the subscription may lack some of its channels.
+    /// Returns the time until which arriving frames may be from before the subscription had all its channels.
     #[inline]
     pub(crate) fn subscribing_until_ms(&self) -> u64 {
-        self.subscribed.map_or(u64::MAX, |subscribed| match subscribed.confirmation {
-            Confirmation::SingleRequest => 0,
-            confirmation => subscribed.at_ms + confirmation.allowance_ms(),
-        })
+        if self.has_marks { self.proven_at_ms } else { 0 }
     }
 
     #[inline]
@@ -192,19 +188,21 @@ impl<P> MergeInput<P> {
         at_ms < self.subscribing_until_ms()
     }
 
-    /// Returns whether a frame that arrives at this time may be part of the preamble.
+    /// Returns whether a frame that arrives at this time may be part of the preamble, if the server is slower than assumed.
     #[inline]
     pub(crate) fn is_young(&self, at_ms: u64, span_ms: u64) -> bool {
-        self.subscribed.is_none_or(|subscribed| at_ms < subscribed.at_ms.max(self.opened_ms) + span_ms)
+        self.subscribed_ms.is_none_or(|subscribed_ms| at_ms < subscribed_ms.max(self.opened_ms) + span_ms)
     }
 
     /// Returns how far a frame that arrives at this time is trusted.
     #[inline]
     pub(crate) fn standing(&self, at_ms: u64, span_ms: u64) -> Standing {
-        match self.probation.as_ref().map(|probation| &probation.trust) {
-            Some(Trust::Assumed(_) | Trust::Differs) => Standing::Passive,
-            Some(Trust::Matched) if self.is_young(at_ms, span_ms) => Standing::InPreamble,
-            Some(Trust::Matched) | None => Standing::Trusted,
+        let Some(probation) = &self.probation else { return Standing::Trusted };
+        let is_established = at_ms >= probation.live_since_ms.max(self.proven_at_ms);
+        match probation.trust {
+            Trust::Assumed(_) | Trust::Differs => Standing::Passive,
+            Trust::Matched if self.is_young(at_ms, span_ms) && !is_established => Standing::InPreamble,
+            Trust::Matched => Standing::Trusted,
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The writer supplies frames and connection changes, takes batches and reports their commits; the relay carries the acks.
 //! `marks` feeds the ledger, which alone decides what is complete. The other modules only guess what to write:
-//! `joins` aligns a joining subscription, `switch` continues with one that cannot be aligned, `holding` holds back a possible
+//! `joins` aligns a joining subscription, `handover` one that has overlapped with its predecessor, `switch` continues with one that cannot be aligned, `holding` holds back a possible
 //! preamble, `expiry` removes entries, `comparison` detects a side that is behind, `takeover` builds a merge from a retention,
 //! `delivery` joins feeds that replay or distribute their messages, `external` writes records from other sources, and `spill`
 //! evicts a backlog from memory. Nothing here blocks or does I/O.
@@ -15,6 +15,7 @@ mod experiment;
 mod expiry;
 mod external;
 mod frames;
+mod handover;
 mod holding;
 mod joins;
 mod marks;
@@ -24,7 +25,7 @@ mod switch;
 mod takeover;
 mod trust;
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 
 pub use self::takeover::{TakeoverContinuity, TakeoverTimes};
 use crate::acks::{PendingAcks, StandbyState};
@@ -61,6 +62,8 @@ pub struct Merge<P> {
     window: Window,
     /// Empty unless the feed replays.
     history: History,
+    /// The records that a replay will reach after some messages that the topic lacks, newest first.
+    written_ahead: HashMap<Fingerprint, Vec<RecordId>>,
     queue: Queue<P>,
     acks: PendingAcks,
     ledger: Ledger,
@@ -94,6 +97,8 @@ pub struct Merge<P> {
     met_at_frames: [u64; 2],
     /// When the full window last dropped an entry younger than the span, and that entry's age.
     shortened_span: Option<(u64, u64)>,
+    /// When a data message was last written that equals an earlier one.
+    repeated_data_ms: Option<u64>,
     notices: VecDeque<Notice>,
 }
 
@@ -105,6 +110,7 @@ impl<P> Merge<P> {
         Self {
             window: Window::new(&options),
             history: History::default(),
+            written_ahead: HashMap::new(),
             lag_monitor: LagMonitor::new(options.span_ms),
             options,
             now_ms: 0,
@@ -132,6 +138,7 @@ impl<P> Merge<P> {
             expired: 0,
             met_at_frames: [0; 2],
             shortened_span: None,
+            repeated_data_ms: None,
             notices: VecDeque::new(),
         }
     }
@@ -151,6 +158,12 @@ impl<P> Merge<P> {
     pub fn counts(&self) -> FrameCounts {
         let pending = |member: &MergeInput<P>| member.held.len() + member.joining().map_or(0, Joining::len);
         FrameCounts { pending: self.members.iter().flatten().map(pending).sum::<usize>() as u64, ..self.counts }
+    }
+
+    /// Returns when a data message was last written that equals an earlier one. Heartbeats and acknowledgements do not count.
+    #[doc(hidden)]
+    pub fn repeated_data_ms(&self) -> Option<u64> {
+        self.repeated_data_ms
     }
 
     /// Returns whether the window has a message with this fingerprint.
@@ -211,6 +224,13 @@ impl<P> Merge<P> {
 
     /// Merges a frame and returns the outcome.
     pub fn frame(&mut self, frame: Frame<P>, now_ms: u64) -> Observed {
+        self.frame_read_at(frame, now_ms, now_ms)
+    }
+
+    /// Like [`Merge::frame`], for a frame that was set aside at `read_ms`; see [`Merge::own_overlapped_since`].
+    #[doc(hidden)]
+    #[inline]
+    pub fn frame_read_at(&mut self, frame: Frame<P>, read_ms: u64, now_ms: u64) -> Observed {
         self.advance(now_ms);
         let (side, member) = match self.recipient(frame.subscription) {
             Ok(found) => found,
@@ -223,6 +243,7 @@ impl<P> Merge<P> {
         if frame.index > member.next_index && side == Side::Standby {
             return Observed::Ignored(Ignored::Hole);
         }
+        let now_ms = if member.joining().is_some() { read_ms } else { now_ms };
         let is_presumed_start = !member.has_marks && member.next_index == 1;
         member.receive(frame.index, frame.fingerprint, now_ms);
         if is_presumed_start {

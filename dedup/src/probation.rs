@@ -77,15 +77,18 @@ impl UnmatchedBalance {
 #[derive(Debug)]
 pub(crate) struct Probation {
     pub(crate) trust: Trust,
+    /// Both subscriptions had delivered the same live message by this time, so the preamble was over; `u64::MAX` until then.
+    pub(crate) live_since_ms: u64,
     /// The kinds of the frames that were held back.
     pub(crate) kinds: Recurring,
+    pub(crate) aligned_ms: u64,
     /// When the subscription was aligned, or last had a frame discarded.
     pub(crate) differed_ms: u64,
 }
 
 impl Probation {
     pub(crate) fn new(trust: Trust, now_ms: u64) -> Self {
-        Self { trust, kinds: Recurring::default(), differed_ms: now_ms }
+        Self { trust, live_since_ms: u64::MAX, kinds: Recurring::default(), aligned_ms: now_ms, differed_ms: now_ms }
     }
 
     /// Notes that a held frame of this kind, which arrived at this time, has been discarded.

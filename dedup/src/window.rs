@@ -46,6 +46,8 @@ struct SlotProgress {
     /// The subscription has been read up to this time. That suffices to expire the entries that it has seen.
     read_ms: u64,
     last_frame_ms: u64,
+    /// How late its last copy of a unique message was. A server that has fallen behind may answer pings ahead of its messages.
+    late_ms: u64,
     /// No earlier entry can match a frame of the subscription for the first time.
     first_open: u64,
 }
@@ -137,7 +139,7 @@ impl Window {
     /// deliver whatever the server sent after `alive_ms`.
     pub(crate) fn advance(&mut self, slot: Slot, read_ms: u64, alive_ms: u64) {
         let progress = &mut self.progress[slot.index()];
-        progress.at_ms = progress.at_ms.max(alive_ms);
+        progress.at_ms = progress.at_ms.max(alive_ms.saturating_sub(progress.late_ms));
         progress.read_ms = progress.read_ms.max(read_ms);
     }
 
@@ -149,7 +151,8 @@ impl Window {
             ordinal += 1;
         }
         self.progress[slot.index()].first_open = ordinal;
-        self.get(ordinal).map(|entry| entry.created_at_ms.saturating_add(self.span_ms + 1))
+        let wait_ms = self.span_ms + self.progress[slot.index()].late_ms + 1;
+        self.get(ordinal).map(|entry| entry.created_at_ms.saturating_add(wait_ms))
     }
 
     /// Returns the time that decides whether an entry has expired for the slot.
@@ -209,8 +212,12 @@ impl Window {
             entry.content = content;
         }
         let progress = &mut self.progress[slot.index()];
-        progress.at_ms = progress.at_ms.max(entry.created_at_ms);
+        // The heartbeat of a late subscription may match a newer one of the other subscription.
+        progress.at_ms = progress.at_ms.max(entry.created_at_ms.min(now_ms.saturating_sub(progress.late_ms)));
         progress.last_frame_ms = now_ms;
+        if is_unique && !again {
+            progress.late_ms = now_ms.saturating_sub(entry.created_at_ms);
+        }
         let WindowEntry { record, created_at_ms, shape, .. } = *entry;
         Some(ClaimedEntry { ordinal, record, created_at_ms, shape, is_unique, again })
     }

@@ -17,6 +17,8 @@ pub(crate) struct SoloPeriods {
     since_ms: Option<u64>,
     /// The last such period, until the side is proven complete or incomplete.
     past: Option<(u64, u64)>,
+    /// Since when the side has been compared with the other one after that period.
+    compared_from_ms: u64,
 }
 
 impl SoloPeriods {
@@ -32,7 +34,13 @@ impl SoloPeriods {
     pub(crate) fn end(&mut self, at_ms: u64) {
         if let Some(from_ms) = self.since_ms.take() {
             self.past = Some((from_ms, at_ms.max(from_ms)));
+            self.compared_from_ms = at_ms.max(from_ms);
         }
+    }
+
+    /// Notes that both sides had delivered the same messages since this time when the other one was aligned.
+    pub(crate) fn agreed_since(&mut self, at_ms: u64) {
+        self.compared_from_ms = self.compared_from_ms.min(at_ms);
     }
 
     /// Backdates the current period, because the other side had stopped delivering earlier.
@@ -42,14 +50,14 @@ impl SoloPeriods {
 
     /// Notes that the side lacks none of the messages up to `through_ms`.
     pub(crate) fn proven(&mut self, through_ms: u64) {
-        self.past.take_if(|(_, to_ms)| through_ms >= to_ms.saturating_add(PROVEN_AFTER_MS));
+        self.past.take_if(|_| through_ms >= self.compared_from_ms.saturating_add(PROVEN_AFTER_MS));
     }
 
     /// Notes that the side has lacked one message every `every_ms` since `since_ms`. Returns the period in which such
     /// messages may have been lost, if the side probably lacked them then too.
     pub(crate) fn lacks(&mut self, since_ms: u64, every_ms: u64) -> Option<(u64, u64)> {
         let within_ms = every_ms.saturating_mul(2).clamp(*BEGAN_WITHIN_MS.start(), *BEGAN_WITHIN_MS.end());
-        self.past.take().filter(|(_, to_ms)| since_ms <= to_ms.saturating_add(within_ms))
+        self.past.take().filter(|_| since_ms <= self.compared_from_ms.saturating_add(within_ms))
     }
 }
 

@@ -142,7 +142,7 @@ fn recurring_extras(samples: &[FrameSample], in_other: &Fingerprints) -> Vec<Fra
 }
 
 /// Returns the alphanumeric runs that contain a letter.
-fn words(payload: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(super) fn words(payload: &[u8]) -> impl Iterator<Item = &[u8]> {
     let runs = payload[..payload.len().min(NAME_BYTES_MAX)].split(|byte| !byte.is_ascii_alphanumeric());
     runs.filter(|run| run.iter().any(u8::is_ascii_alphabetic))
 }

@@ -49,7 +49,11 @@ impl<P> Merge<P> {
     pub fn status(&self) -> MergeStatus {
         let live = |side: Side| self.members[side.index()].as_ref().filter(|member| member.live);
 
-        let joining_since = |side: Side| live(side).and_then(MergeInput::joining).map(|joining| joining.since_ms);
+        // No alignment is possible while a subscription is still subscribing.
+        let possible_since_ms = self.subscribing_until_ms().min(self.now_ms);
+        let joining_since = |side: Side| {
+            live(side).and_then(MergeInput::joining).map(|joining| joining.since_ms.max(possible_since_ms))
+        };
         let own_aligned = self.can_continue(Side::Own);
         let standby_aligned = self.can_continue(Side::Standby);
         let redundant = self.standby_state().is_some_and(|standing| standing.redundant);
@@ -122,6 +126,11 @@ impl<P> Merge<P> {
             while let Some(entry) =
                 self.window.get(ordinal).filter(|entry| entry.created_at_ms <= comparable_ms).copied()
             {
+                if is_on_probation && entry.created_at_ms + SKEW_MS < self.assumed_at_ms() {
+                    self.lag_monitor.pass(ordinal);
+                    ordinal += 1;
+                    continue;
+                }
                 compare(&mut self.lag_monitor, &self.kinds, ordinal, &entry, slots);
                 ordinal += 1;
                 if is_on_probation

@@ -8,6 +8,8 @@ use super::Merge;
 use crate::joining::ReplayProgress;
 use crate::member::{MergeInput, Side};
 use crate::probation::{Probation, Trust};
+use crate::slots::{Slot, SlotSet};
+use crate::window::WindowEntry;
 use crate::{Delivery, DiscardReason, Fingerprint, Frame, MergeOptions, Notice, TailRecord};
 
 /// A replay whose last message is not recognised has ended once only new messages have arrived for this long. Messages
@@ -30,6 +32,33 @@ impl<P> Merge<P> {
         let messages = tail.iter().filter(|record| record.subscription != crate::SubscriptionId::NONE);
         messages.for_each(|record| merge.history.push(record.fingerprint));
         merge
+    }
+
+    /// Adds records of the topic that lie ahead of the position from which the feed resumes, because messages before them are
+    /// missing. The replay is written except for these.
+    #[doc(hidden)]
+    pub fn expect_in_replay(&mut self, mut records: Vec<TailRecord>) {
+        // The messages that share a record's id are parts of one, and the oldest of equal ones is taken first.
+        records.sort_by_key(|record| std::cmp::Reverse(record.id));
+        records.dedup_by_key(|record| record.id);
+        for record in records.into_iter().filter(|record| record.subscription != crate::SubscriptionId::NONE) {
+            self.written_ahead.entry(record.fingerprint).or_default().push(record.id);
+        }
+    }
+
+    /// Counts a frame as a duplicate if it is one of those records.
+    #[cold]
+    pub(super) fn skip_written_ahead(&mut self, side: Side, slot: Slot, frame: &Frame<P>, at_ms: u64) -> bool {
+        let Some(record) = self.written_ahead.get_mut(&frame.fingerprint).and_then(Vec::pop) else { return false };
+        if self.written_ahead[&frame.fingerprint].is_empty() {
+            self.written_ahead.remove(&frame.fingerprint);
+        }
+        let entry = WindowEntry::new(frame.fingerprint, record, at_ms, SlotSet::of(slot));
+        let ordinal = self.window.append(slot, WindowEntry { content: self.content_of(frame), ..entry });
+        self.delivered(side, frame, Some(ordinal), record, at_ms);
+        self.note_written(frame.fingerprint);
+        self.counts.duplicate[side.index()] += 1;
+        true
     }
 
     #[inline]

@@ -32,6 +32,6 @@ impl<P> Merge<P> {
         let with = self.compare_with(side, ReferenceSource::Other).filter(|_| self.guess(5) == Some(0))?;
         let cut = CleanCut { ring: self.guess(with.reference.len() + 1)?, joiner: self.guess(with.joiner.len() + 1)? };
         let trust = if self.guess(3) == Some(0) { Trust::assumed() } else { Trust::Matched };
-        Some(Alignment { trust, ..with.at(cut) })
+        Some(Alignment { trust, is_live: self.guess(7)? < 3, ..with.at(cut) })
     }
 }

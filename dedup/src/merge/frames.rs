@@ -97,6 +97,9 @@ impl<P> Merge<P> {
     #[inline]
     pub(super) fn write(&mut self, side: Side, frame: Frame<P>, at_ms: u64) {
         let Some(slot) = self.aligned_mut(side).map(|aligned| aligned.slot) else { return };
+        if !self.written_ahead.is_empty() && self.skip_written_ahead(side, slot, &frame, at_ms) {
+            return;
+        }
         self.note_first_kinds(side, &frame, at_ms);
         self.before_writing(frame.subscription);
         self.note_repetition(side, &frame, at_ms);
@@ -107,6 +110,9 @@ impl<P> Merge<P> {
             self.written_kinds.note(entry.shape);
             // Snapshots recur too while a connection subscribes to one channel after another.
             if self.members[side.index()].as_ref().is_some_and(|member| !member.is_subscribing(at_ms)) {
+                if self.window.has_equal(frame.fingerprint, entry.content, 0) && self.kinds.is_varied(entry.shape) {
+                    self.repeated_data_ms = Some(at_ms);
+                }
                 self.kinds.note(entry.shape, at_ms);
                 self.kinds.note_payload(entry.shape, frame.fingerprint);
             }

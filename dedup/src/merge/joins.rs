@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 
 use super::Merge;
 use super::holding::ECHOES_MIN;
+use super::suspects::BegunChannels;
 use crate::alignment::CleanCut;
 use crate::bug::MergeBug;
 use crate::evidence::{FrameSample, SamplePair, continuation, live_cut};
@@ -114,7 +115,9 @@ impl<P> Merge<P> {
         if self.is_admissible(side) {
             return self.admit(side);
         }
-        if !self.has_reference(side) && (self.is_replaying(side) || self.awaits_replay(side)) {
+        if !self.has_reference(side)
+            && (self.is_replaying(side) || self.awaits_replay(side) || self.awaits_overlap(side))
+        {
             return;
         }
         let now_ms = self.now_ms;
@@ -135,9 +138,10 @@ impl<P> Merge<P> {
             return self.guess_alignment(side);
         }
         if !self.has_reference(side) {
-            return self.find_continuation(side);
+            return self.find_handover(side).or_else(|| self.find_continuation(side));
         }
-        let from_ms = self.subscribing_until_ms();
+        // A subscription that ended during its allowance has snapshots and incomplete channels, so it is never aligned.
+        let from_ms = self.subscribing_until_ms().max(self.members[side.index()].as_ref()?.subscribing_until_ms());
         if self.now_ms < from_ms {
             return None;
         }
@@ -256,6 +260,11 @@ impl<P> Merge<P> {
 
         let mut frames = joining.into_frames();
         let after_cut = frames.split_off(alignment.cut);
+        let is_level = alignment.is_live && alignment.lacking.is_none() && matches!(alignment.trust, Trust::Matched);
+        let first_copy = frames.iter().find(|(sample, _)| alignment.pool.contains_key(&sample.fingerprint));
+        if let Some((sample, _)) = first_copy.filter(|_| is_level) {
+            self.lag_monitor.agreed_since(side.other(), sample.at_ms);
+        }
         let skew_ms = self.settle_before_cut(side, frames, &mut alignment);
         let other = self.members[side.other().index()].as_ref().and_then(MergeInput::aligned);
         let is_beside = other.is_some_and(|other| other.slot == reference);
@@ -267,7 +276,7 @@ impl<P> Merge<P> {
                 self.ledger.discarded(member.id, self.now_ms);
             }
             member.first_kinds = None;
-            if alignment.is_live {
+            if alignment.is_live && !member.has_marks {
                 self.ledger.delivers_live_data(member.id, self.now_ms);
             }
         }
@@ -275,7 +284,8 @@ impl<P> Merge<P> {
             self.found_behind(lacking, Behind { since_ms: self.now_ms, lacks });
         }
         if let Some(member) = &mut self.members[side.index()] {
-            member.probation = Some(Probation::new(alignment.trust, self.now_ms));
+            let live_since_ms = if alignment.is_live { 0 } else { u64::MAX };
+            member.probation = Some(Probation { live_since_ms, ..Probation::new(alignment.trust, self.now_ms) });
         }
         self.replay(side, after_cut);
     }
@@ -288,7 +298,9 @@ impl<P> Merge<P> {
         frames: VecDeque<(FrameSample, Frame<P>)>,
         alignment: &mut Alignment,
     ) -> Option<u64> {
-        let opened_ms = self.members[side.index()].as_ref()?.opened_ms;
+        let member = self.members[side.index()].as_ref()?;
+        let MergeInput { opened_ms, subscribed_ms, .. } = *member;
+        let subscribing_until_ms = member.subscribing_until_ms();
         let pool = &mut alignment.pool;
         let pool_from_ms = pool.values().flatten().map(|past| past.at_ms).min().unwrap_or(u64::MAX);
         let repeated = pool.iter().filter(|(_, equal)| equal.len() > 1).map(|(fingerprint, _)| *fingerprint);
@@ -299,17 +311,23 @@ impl<P> Merge<P> {
 
         let mut skews = VecDeque::with_capacity(SKEWS_MAX);
         let mut unmatched = Vec::new();
+        let mut begun = BegunChannels::default();
         for ((sample, frame), original) in frames.into_iter().zip(originals.into_iter().rev()) {
             let Some(past) = original else {
                 if alignment.missing.contains(&frame.fingerprint) || self.options.has(MergeBug::WriteBackwards) {
                     self.write(side, frame, sample.at_ms);
                 } else {
                     self.discard(side, &frame, sample.at_ms, DiscardReason::Preamble);
-                    unmatched.push(sample);
+                    let may_be_preamble = sample.at_ms < subscribing_until_ms
+                        && !begun.contain(sample.shape, (self.inspector.bytes)(&frame.payload));
+                    unmatched.extend((!may_be_preamble).then_some(sample));
                 }
                 continue;
             };
             self.copy_before_cut(side, &frame, &sample, past);
+            if sample.at_ms < subscribing_until_ms {
+                begun.note(sample.shape, (self.inspector.bytes)(&frame.payload));
+            }
             if repeated.contains(&frame.fingerprint) && !self.options.distinct.holds_for(frame.fingerprint) {
                 continue;
             }
@@ -320,7 +338,7 @@ impl<P> Merge<P> {
             // Replayed messages, repeated ones and equal preambles cannot be used to measure the skew.
             let may_be_preamble = matches!(alignment.trust, Trust::Assumed(_)) && sample.may_share_preamble(past.index);
             if past.at_ms + SILENCE_MS >= opened_ms && !may_be_preamble {
-                if self.members[side.index()].as_ref().is_some_and(|member| !member.is_subscribing(sample.at_ms)) {
+                if subscribed_ms.is_some_and(|subscribed_ms| sample.at_ms >= subscribed_ms) {
                     self.lag_monitor.note_shared(sample.shape);
                 }
                 skews.truncate(SKEWS_MAX - 1);

@@ -24,12 +24,14 @@ impl<P> Merge<P> {
     /// Applies a mark of this subscription, after all its earlier frames.
     pub fn mark(&mut self, subscription: SubscriptionId, mark: Mark, now_ms: u64) {
         self.advance(now_ms);
+        let now_ms = self.now_ms;
         let Ok((_, member)) = self.recipient(subscription) else { return };
         let frames = member.next_index - 1;
-        member.note_mark(mark);
+        member.note_mark(mark, now_ms);
         match mark {
-            Mark::Subscribed { at_ms, confirmation } => self.ledger.subscribed(subscription, at_ms, confirmation),
+            Mark::Subscribed { at_ms, .. } => self.ledger.subscribed(subscription, at_ms),
             Mark::Alive { at_ms } => self.ledger.alive(subscription, frames, at_ms),
+            Mark::AnswersPings(_) => {}
         }
         for side in Side::BOTH {
             if let Some(joining) = self.joining_mut(side) {
@@ -55,15 +57,18 @@ impl<P> Merge<P> {
         let aligning_ms = other
             .filter(|other| other.live && (member.joining().is_some() || other.joining().is_some()))
             .and_then(|other| Some(member.ready_ms()?.max(other.ready_ms()?)));
+        let next_ms = member.alive_ms + MARK_INTERVAL_MS;
         let wanted = [
+            member.ready_ms(),
             expiry_ms,
             omission_ms,
             self.ledger.unjoined_from_ms(member.id),
             other.and_then(|other| self.ledger.unjoined_from_ms(other.id)),
             other.and_then(|other| other.held.front()).map(|held| held.at_ms + late_ms),
             other.and_then(|other| other.suspects.last()).map(|suspect| suspect.at_ms + late_ms),
+            other.and_then(MergeInput::joining).and_then(|joining| joining.reference_silent_since_ms).map(|_| next_ms),
             aligning_ms,
-            aligning_ms.map(|_| member.alive_ms + MARK_INTERVAL_MS),
+            aligning_ms.map(|_| next_ms),
         ];
         wanted.into_iter().flatten().filter(|wanted_ms| *wanted_ms > member.alive_ms).min()
     }
@@ -137,8 +142,8 @@ impl<P> Merge<P> {
         let Some(member) = &self.members[side.index()] else { return };
         self.ledger.open(member.id, member.opened_ms);
         self.ledger.set_closed(member.id, !member.live);
-        if let Some(subscribed) = member.subscribed {
-            self.ledger.subscribed(member.id, subscribed.at_ms, subscribed.confirmation);
+        if let Some(at_ms) = member.subscribed_ms {
+            self.ledger.subscribed(member.id, at_ms);
         }
         if !member.has_marks && member.next_index > 1 {
             self.ledger.delivers_live_data(member.id, member.opened_ms);

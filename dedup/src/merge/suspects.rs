@@ -4,10 +4,39 @@
 //! other one did not. Its place in the stream has passed, so it is not written. Unless the other subscription delivers it
 //! late, it is reported as a gap.
 
+use std::collections::{HashMap, HashSet};
+
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::Merge;
+use super::channels::words;
 use crate::evidence::FrameSample;
 use crate::ledger::SKEW_MS;
-use crate::{Notice, Side};
+use crate::{Notice, Shape, Side};
+
+/// A snapshot is taken to be this many times as large as the updates before it, or to be the first message of its channel.
+const SNAPSHOT_SIZE_FACTOR: usize = 2;
+
+/// The channels of which a subscription has delivered a live message: for each kind, the words and the largest size of those
+/// messages. A snapshot can have the kind of its updates, but it precedes them.
+#[derive(Default)]
+pub(super) struct BegunChannels(HashMap<Shape, (HashSet<u64>, usize)>);
+
+impl BegunChannels {
+    pub(super) fn note(&mut self, shape: Shape, payload: &[u8]) {
+        let (names, bytes_max) = self.0.entry(shape).or_default();
+        names.extend(words(payload).map(xxh3_64));
+        *bytes_max = payload.len().max(*bytes_max);
+    }
+
+    /// Returns whether the message continues one of these channels, so that it is no snapshot.
+    pub(super) fn contain(&self, shape: Shape, payload: &[u8]) -> bool {
+        self.0.get(&shape).is_some_and(|(names, bytes_max)| {
+            payload.len() <= SNAPSHOT_SIZE_FACTOR * bytes_max
+                && words(payload).all(|word| names.contains(&xxh3_64(word)))
+        })
+    }
+}
 
 impl<P> Merge<P> {
     /// Remembers those of a subscription's discarded frames that the other subscription should have delivered: it had

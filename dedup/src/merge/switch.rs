@@ -7,6 +7,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::Merge;
 use super::joins::{ReferenceComparison, ReferenceSource};
+use super::suspects::BegunChannels;
 use crate::bug::MergeBug;
 use crate::evidence::{BURST_MS, FrameSample, PREAMBLE_FRAMES_MAX, Resume, resume};
 use crate::fingerprint::BuildFoldingHasher;
@@ -72,12 +73,22 @@ impl<P> Merge<P> {
             })
         };
         let is_young = |sample: &FrameSample| self.is_young(side, sample.at_ms);
+        let mut begun = BegunChannels::default();
+        let frames = member.joining().into_iter().flat_map(|joining| joining.newest(later.len()));
+        let may_be_snapshot = |(sample, frame): (&FrameSample, &Frame<P>)| {
+            let payload = (self.inspector.bytes)(&frame.payload);
+            member.is_subscribing(sample.at_ms) && !begun.contain(sample.shape, payload) && {
+                begun.note(sample.shape, payload);
+                true
+            }
+        };
+        let snapshots: Vec<bool> = later.iter().zip(frames).map(may_be_snapshot).collect();
         let is_live = |(position, sample): &(usize, &FrameSample)| {
             let recurs = self.kinds.contains(sample.shape) || own.contains(sample.shape);
             match known.get(&sample.fingerprint) {
                 _ if control.contains(&sample.shape) => false,
                 Some(at_ms) => !is_young(sample) && sample.at_ms > at_ms + SILENCE_MS,
-                None => !is_young(sample) || recurs && !is_replayed(*position, sample),
+                None => !is_young(sample) || recurs && !snapshots[*position] && !is_replayed(*position, sample),
             }
         };
         later.iter().enumerate().filter(is_live).map(|(_, sample)| *sample).collect()
@@ -104,9 +115,11 @@ impl<P> Merge<P> {
             return None;
         }
         let mut unanswered = self.unanswered(side, &comparison);
-        // A reference that has proven itself cannot lack what was sent before it took effect.
+        // A reference that has proven itself cannot lack what was sent before it took effect, or a preamble that it has outlived.
         if let Some(ready_ms) = other.proven_since_ms() {
-            unanswered.retain(|sample| sample.at_ms >= ready_ms);
+            let member = self.members[side.index()].as_ref()?;
+            let is_preamble = |at_ms: u64| member.is_subscribing(at_ms) && at_ms + SKEW_MS <= other.alive_ms;
+            unanswered.retain(|sample| sample.at_ms >= ready_ms && !is_preamble(sample.at_ms));
         }
         let first = unanswered.first()?;
         let last = unanswered.last()?;

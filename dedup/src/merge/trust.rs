@@ -2,6 +2,7 @@
 
 use super::Merge;
 use crate::Side;
+use crate::ledger::SKEW_MS;
 use crate::probation::{FailedRole, Trust};
 use crate::window::WindowEntry;
 
@@ -26,6 +27,7 @@ impl<P> Merge<P> {
             let step = match (lacks[side.index()], lacks[side.other().index()]) {
                 (false, false) if is_unique => {
                     on.trust = Trust::Matched;
+                    on.live_since_ms = entry.created_at_ms + SKEW_MS;
                     return None;
                 }
                 (true, false) if counts => 1,
@@ -36,6 +38,13 @@ impl<P> Merge<P> {
             let failed = balance.count(entry.shape, step, held as i32, entry.created_at_ms)?;
             Some(if failed == FailedRole::Follower { side } else { side.other() })
         })
+    }
+
+    /// Returns when an alignment was assumed that is still in force; 0 if there is none. The leader's earlier messages are not
+    /// compared, so the follower's have no counterpart.
+    pub(super) fn assumed_at_ms(&self) -> u64 {
+        let on_probation = self.members.iter().flatten().filter_map(|member| member.probation.as_ref());
+        on_probation.filter(|on| matches!(on.trust, Trust::Assumed(_))).map(|on| on.aligned_ms).max().unwrap_or(0)
     }
 
     /// Returns whether the subscriptions were aligned by equal messages rather than by silence; `None` unless both are aligned.

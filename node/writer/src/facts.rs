@@ -1,9 +1,11 @@
 //! Inputs and relay messages that concern a stream's completeness.
 
-use bytes::Bytes;
-use twinfeed_dedup::Mark;
+use std::collections::BTreeSet;
 
-use crate::{RelayMessage, StreamId, completeness::ReportedGap, frame::Frame};
+use bytes::Bytes;
+use twinfeed_dedup::{Mark, RecordId};
+
+use crate::{RelayMessage, StreamId, completeness::ReportedGap, feed_lag::EventTimeReader, frame::Frame};
 
 /// An input for [`Writer::learn`](crate::Writer::learn). It must keep its order relative to the [`Input`](crate::Input)s
 /// from the same source.
@@ -27,6 +29,12 @@ pub enum Fact {
     Archived { stream: StreamId, frames: Vec<Frame>, filled: Vec<ReportedGap> },
     /// An owner is to report that it has filled a period from the archive. The times are Unix milliseconds.
     Backfilled { stream: StreamId, from_ms: u64, to_ms: u64, written: u64, message: String },
+    /// The records that a lookup has found after a hole in their transaction. Sent before the lookup's result.
+    #[doc(hidden)]
+    RecordsAfterHole { stream: StreamId, records: BTreeSet<RecordId> },
+    /// How to read the own time of the stream's messages, if they have one. It applies until the next such fact.
+    #[doc(hidden)]
+    EventTimes { stream: StreamId, reader: Option<EventTimeReader> },
 }
 
 /// A message for the other end of the relay.

@@ -15,7 +15,7 @@
 //! | the owner; its requests for content; its acks | `owner.rs`; `owner/holdback.rs`; `owner/outbox.rs` |
 //! | the standby | `standby.rs`, `standby/sending.rs`, `standby/second_standby.rs` |
 //! | planned reconnects; exclusive sessions | `subscription/reconnect.rs`; `subscription/exclusive_session.rs` |
-//! | marks; gaps and missing numbers | `marks.rs`; `gaps/` |
+//! | marks; a server that falls behind; gaps and missing numbers | `marks.rs`; `feed_lag.rs`; `gaps/` |
 //! | status and events, such as `gap` | `reporting.rs`, and by cause in `reporting/` |
 #![forbid(unsafe_code)]
 
@@ -25,6 +25,8 @@ pub mod completeness;
 mod deprecated;
 pub mod event;
 mod facts;
+#[doc(hidden)]
+pub mod feed_lag;
 pub mod frame;
 mod gaps;
 mod io;

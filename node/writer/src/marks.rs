@@ -14,6 +14,13 @@ const UNANSWERED_MAX: usize = 4;
 /// Number of unanswered pings of a kind that are remembered: ten minutes at the default interval. The answer to an
 /// older one proves nothing.
 const REMEMBERED_MAX: usize = 64;
+/// A server that has answered no ping this long after it was expected to is reported as ignoring them.
+const FIRST_ANSWER_MS_MAX: u64 = 3_000;
+
+/// How long after a successor's `Subscribed` mark its predecessor must be alive for a handover without a gap: the allowance, the
+/// time that a message may take to reach both, and a second for marks that are dated back.
+#[doc(hidden)]
+pub const HANDOVER_MS: u64 = 5_500;
 
 /// A ping of either kind. Numbers start at 1, in the order of sending.
 #[derive(Debug, Clone, Copy)]
@@ -55,6 +62,9 @@ pub struct MarkSource {
     paced_until_ms: u64,
     /// Set until the server is known to have read the last subscription message.
     requested: Option<SentRequests>,
+    /// When the server will count as ignoring pings, and whether it does.
+    first_answer_due_ms: Option<u64>,
+    is_ignoring: bool,
     /// When data last arrived, and the earliest such time after which the socket was empty.
     received_ms: Option<u64>,
     emptied_ms: Option<u64>,
@@ -68,6 +78,21 @@ impl MarkSource {
     pub fn requests_sent(&mut self, confirmation: Confirmation, now_ms: u64) {
         self.requested = Some(SentRequests { at_ms: now_ms, pings_before: self.pings_sent, confirmation });
         self.is_ping_requested = true;
+    }
+
+    /// Notes that the server has had its chance to answer a ping: the last kind that can be tried has been sent.
+    #[doc(hidden)]
+    pub fn expect_answer(&mut self, now_ms: u64) {
+        self.first_answer_due_ms.get_or_insert(now_ms + FIRST_ANSWER_MS_MAX);
+    }
+
+    /// Queues a mark when the server turns out to ignore pings, or answers one after all.
+    fn review_answers(&mut self, now_ms: u64) {
+        let is_overdue = self.first_answer_due_ms.is_some_and(|due_ms| now_ms >= due_ms);
+        let is_ignoring = is_overdue && !self.has_answered && !self.has_answered_text;
+        if std::mem::replace(&mut self.is_ignoring, is_ignoring) != is_ignoring {
+            self.marks.push_back(Mark::AnswersPings(!is_ignoring));
+        }
     }
 
     /// Requests a ping, because a decision waits for a mark.
@@ -122,6 +147,7 @@ impl MarkSource {
     }
 
     fn next_ping(&mut self, now_ms: u64) -> Ping {
+        self.review_answers(now_ms);
         self.paced_until_ms = self.paced_until_ms.clamp(now_ms, now_ms + PING_EVERY_MS * PINGS_IN_A_ROW_MAX);
         self.paced_until_ms += PING_EVERY_MS;
         self.pings_sent += 1;
@@ -152,6 +178,7 @@ impl MarkSource {
         // A decision that still waits will ask again.
         self.is_ping_requested &= self.requested.is_some();
         self.mark(confirmed, ping.sent_ms, now_ms);
+        self.review_answers(now_ms);
     }
 
     /// Notes the answer to any other message that was sent at `sent_ms`.
@@ -179,6 +206,7 @@ impl MarkSource {
             && !self.has_answered_text
         {
             self.answer_received(emptied_ms, now_ms);
+            self.review_answers(now_ms);
         }
     }
 

@@ -18,7 +18,7 @@ use crate::{
     comparison::sampler::DifferenceSampler,
     gaps::clock::LedgerClock,
     gaps::sequence::SequenceOrder,
-    io::Offsets,
+    io::{Now, Offsets},
     owner::holdback::{HoldBackQueue, PayloadRequest, RelayItem},
     owner::outbox::Outbox,
     owner::recent_commits::RecentCommits,
@@ -73,6 +73,8 @@ pub(crate) struct StreamOwner {
     pub(crate) archived_through: u64,
     /// This node's subscription.
     own: Option<SubscriptionId>,
+    /// Set while frames arrive that it received beside its predecessor: when it was dialed, and when it was announced.
+    overlap: Option<(u64, Now)>,
     /// The peer of the relay session must be asked to identify itself.
     greet_due: bool,
     /// The local secondary occupies the standby's side of the merge, so the merge's messages are not for a standby.
@@ -183,6 +185,7 @@ impl StreamOwner {
             order: SequenceOrder::of(&settings.identity, settings.order),
             archived_through: 0,
             own: None,
+            overlap: None,
             greet_due: false,
             has_local_secondary: false,
             suspend_ms: 0,
@@ -212,8 +215,16 @@ impl StreamOwner {
     pub(crate) fn own_subscription(&mut self, subscription: Option<SubscriptionId>, now_ms: u64) {
         self.end_waits(now_ms);
         self.own = subscription;
+        self.overlap = None;
         self.waiting_marks = KnownMarks::default();
         self.merge.own_subscription(subscription, now_ms);
+    }
+
+    /// Notes that this node's connection, which has just opened, has been read for a while beside its predecessor.
+    pub(crate) fn own_overlapped(&mut self, for_ms: u64, now: Now) {
+        let dialed_ms = now.ms().saturating_sub(for_ms);
+        self.overlap = Some((dialed_ms, now));
+        self.merge.own_overlapped_since(dialed_ms);
     }
 
     /// Adds frames of this node's subscription.
@@ -242,7 +253,12 @@ impl StreamOwner {
         let received_at_ns = frame.payload.received_at_ns;
         self.differences.sample(side, &frame, now_ms);
 
-        let observed = self.merge.frame(frame, now_ms);
+        self.overlap.take_if(|(_, announced)| side == Side::Own && received_at_ns > announced.wall_ns);
+        let read_ms = match self.overlap.filter(|_| side == Side::Own) {
+            Some((dialed_ms, announced)) => announced.ms_at(received_at_ns / 1_000_000).max(dialed_ms),
+            None => now_ms,
+        };
+        let observed = self.merge.frame_read_at(frame, read_ms, now_ms);
 
         if let Some(answerable) = self.answerable.as_mut().filter(|_| observed == Observed::Duplicate) {
             answerable.duplicate(received_at_ns);

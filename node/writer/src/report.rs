@@ -117,8 +117,8 @@ pub struct WriterReport {
     pub spilled_bytes: u64,
     pub latency_p50_ms: f64,
     pub latency_p99_ms: f64,
-    /// Counters for this node's own metrics. Not sent to other nodes.
-    #[serde(skip)]
+    /// Counters for this node's own metrics, which are not sent to other nodes, and observations of the feed, which are.
+    #[serde(default, skip_serializing_if = "LocalCounters::has_no_observations")]
     pub tally: LocalCounters,
 }
 
@@ -155,14 +155,38 @@ impl From<&FrameCounts> for Discarded {
 }
 
 /// A [`StreamCounters`] that is allocated on first use: it is most of a report's size, and every node holds all others' reports.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct LocalCounters {
+    #[serde(skip)]
     counters: Option<Box<StreamCounters>>,
+    #[serde(skip)]
     complete_through_ms: u64,
+    #[serde(skip)]
     standby_subscription: Option<SubscriptionId>,
+    #[doc(hidden)]
+    #[serde(default)]
+    pub feed: FeedObservations,
+}
+
+/// What a node has seen of its feed that bears on the guarantee (`docs/guarantee.md`).
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FeedObservations {
+    /// How long after their own times the latest messages arrived on this node's connection; `None` if they have no times.
+    pub lag_ms: Option<u64>,
+    pub ignores_pings: bool,
+    /// Owner: a data message of the last minutes equalled an earlier one.
+    pub repeats_data: bool,
+    /// Owner: the mode is `sequence`, and the messages have no number that can be read.
+    pub lacks_numbers: bool,
 }
 
 impl LocalCounters {
+    fn has_no_observations(&self) -> bool {
+        self.feed == FeedObservations::default()
+    }
+
     /// Returns the time through which an owner's stream is complete or its gaps are reported, in Unix milliseconds; 0 if
     /// it is unknown. It is added when a report is published, and is not compared.
     pub fn complete_through_ms(&self) -> u64 {
@@ -208,7 +232,7 @@ impl From<StreamCounters> for LocalCounters {
 
 impl PartialEq for LocalCounters {
     fn eq(&self, other: &Self) -> bool {
-        **self == **other && self.standby_subscription == other.standby_subscription
+        **self == **other && self.standby_subscription == other.standby_subscription && self.feed == other.feed
     }
 }
 

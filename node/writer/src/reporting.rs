@@ -29,8 +29,8 @@ use crate::{
     owner::StreamOwner,
     record::OutRecord,
     report::{
-        DropReason, FailoverReason, Role, StreamCounters, SubscriptionReport, SubscriptionStats, TakeoverReport,
-        WriterReport,
+        DropReason, FailoverReason, FeedObservations, Role, StreamCounters, SubscriptionReport, SubscriptionStats,
+        TakeoverReport, WriterReport,
     },
     reporting::meter::{Latency, Rate, Stall},
     reporting::summary::EventSummary,
@@ -549,6 +549,10 @@ impl StreamReporter {
         self.awaiting_producer = std::mem::take(&mut self.report.retained_frames);
         self.report.unacked_records = self.awaiting_producer;
         self.stalled(self.awaiting_producer > 0, now);
+    }
+
+    pub(crate) fn observed(&mut self, observations: FeedObservations) {
+        self.report.tally.feed = observations;
     }
 
     fn retained(&mut self, retention: &Retention<Payload>) {

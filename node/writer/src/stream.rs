@@ -22,13 +22,14 @@ pub(crate) mod tick;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use twinfeed_dedup::{FrameCounts, MergeStatus};
+use twinfeed_dedup::{FrameCounts, MergeStatus, RecordId};
 
 use self::{
     limit::BufferLimitState, local_secondary::LocalSecondary, reconcile::SpillReconciliation, spilling::CopySchedule,
 };
 use crate::{
     NodeId, StreamId,
+    feed_lag::{ConnectionLag, EventTimeReader},
     frame::{FeedEvent, Frame},
     gaps::sequence::SequenceOrder,
     io::{CommittedBatch, Now, RelayMessage, Remedy, SkippedMessages, WriterFailure},
@@ -49,6 +50,9 @@ use crate::{
     writer::rng::SplitMix64,
 };
 
+/// A connection that was dialed this long before the last one ended has been read beside it.
+const OVERLAP_MS_MIN: u64 = 500;
+
 #[derive(Debug)]
 pub(crate) struct WriterStream {
     settings: StreamSettings,
@@ -57,8 +61,14 @@ pub(crate) struct WriterStream {
     /// This node's connections supply marks, and these are the latest of the primary one.
     has_marks: bool,
     marks: KnownMarks,
+    pub(crate) event_times: Option<EventTimeReader>,
+    lag: ConnectionLag,
+    /// See [`Fact::RecordsAfterHole`](crate::Fact::RecordsAfterHole).
+    pub(crate) after_hole: BTreeSet<RecordId>,
+    /// When this node's last connection ended.
+    closed_at_ms: u64,
     #[cfg(feature = "faults")]
-    pub(crate) experiment: twinfeed_dedup::Experiment,
+    experiment: twinfeed_dedup::Experiment,
     phase: StreamPhase,
     inbox: InboxProgress,
     reconnect_policy: ReconnectPolicy,
@@ -89,6 +99,10 @@ impl WriterStream {
             numbering: FrameNumbering::default(),
             has_marks: false,
             marks: KnownMarks::default(),
+            event_times: None,
+            lag: ConnectionLag::default(),
+            after_hole: BTreeSet::new(),
+            closed_at_ms: 0,
             #[cfg(feature = "faults")]
             experiment: twinfeed_dedup::Experiment::default(),
             phase: StreamPhase::Fenced,
@@ -323,9 +337,10 @@ impl WriterStream {
             return;
         }
         match event {
-            FeedEvent::Opened { subscription, .. } => {
+            FeedEvent::Opened { subscription, connect_ms } => {
                 let id = self.numbering.opened(subscription);
                 self.marks = KnownMarks::default();
+                self.lag.reconnected();
                 self.reconnect_policy.opened(now.ms());
                 self.exclusive.own_began(now.ms());
                 self.reporter.subscription_opened(subscription, now);
@@ -336,13 +351,19 @@ impl WriterStream {
                         self.numbers = SequenceOrder::of(&self.settings.identity, self.settings.order);
                     }
                     StreamPhase::Initialising(init) => init.retention.subscribed(id),
-                    StreamPhase::Owner(owner) => owner.own_subscription(Some(id), now.ms()),
+                    StreamPhase::Owner(owner) => {
+                        owner.own_subscription(Some(id), now.ms());
+                        if now.ms().saturating_sub(connect_ms) + OVERLAP_MS_MIN < self.closed_at_ms {
+                            owner.own_overlapped(connect_ms, now);
+                        }
+                    }
                     StreamPhase::Fenced => {}
                 }
             }
             FeedEvent::Closed { kind, reason, .. } => {
                 self.exclusive.own_ended(kind, now.ms());
                 self.reporter.subscription_lost(kind, &reason, now);
+                self.closed_at_ms = now.ms();
                 self.disconnected(now);
             }
             FeedEvent::ConnectFailed { kind, reason, attempt, retry_in_ms } => {
@@ -357,6 +378,8 @@ impl WriterStream {
     fn take_frames(&mut self, subscription: u64, frames: Vec<Frame>, now: Now) {
         let bytes = frames.iter().map(|frame| frame.payload.len()).sum();
         self.reporter.received(frames.len(), bytes, now);
+        let reader = self.event_times.as_ref().filter(|_| self.numbering.socket() == Some(subscription));
+        let mark = reader.and_then(|reader| self.lag.sample(reader, &frames, now));
         let numbering = &mut self.numbering;
         let identity = &self.settings.identity;
         let frames = frames.into_iter().filter_map(|frame| numbering.number(subscription, frame, identity));
@@ -369,6 +392,9 @@ impl WriterStream {
                 }
                 retention.frame(frame);
             }
+        }
+        if let Some(mark) = mark {
+            self.apply_mark(mark, now);
         }
     }
 

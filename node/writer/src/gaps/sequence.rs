@@ -151,6 +151,7 @@ impl SequenceOrder {
         while !self.waits.is_empty() {
             self.release_oldest(now_ms);
         }
+        self.channels.values_mut().for_each(|channel| channel.own_next = None);
     }
 
     /// Returns the due reports of numbers that neither subscription delivered, or that arrived late.
@@ -161,6 +162,11 @@ impl SequenceOrder {
     /// Returns why the messages have no usable number, with the pointer to it, if that is due to be reported.
     pub(crate) fn due_unnumbered(&mut self, now: Now) -> Option<(Unnumbered, &str)> {
         Some((self.unnumbered.due_report(now.ms())?, self.numbered.number()))
+    }
+
+    /// Returns whether the messages have had no usable number for a while.
+    pub(crate) fn lacks_numbers(&self, now_ms: u64) -> bool {
+        self.unnumbered.is_lasting(now_ms)
     }
 
     fn is_waiting(&self, wait: &HeldBackFrame) -> bool {
@@ -209,7 +215,8 @@ impl SequenceOrder {
                 return;
             }
         };
-        let restart_after_ms = if is_own { self.settings.lost_wait_ms } else { u64::MAX };
+        let may_restart = is_own && !channel.own_rises(range);
+        let restart_after_ms = if may_restart { self.settings.lost_wait_ms } else { u64::MAX };
         match channel.note(range, read_ms, now_ms, restart_after_ms) {
             SequenceStep::InOrder => {}
             SequenceStep::Skips { from, to, after_ms } => {

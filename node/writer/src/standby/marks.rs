@@ -73,10 +73,10 @@ impl StreamStandby {
         self.owner_ledger = ledger;
     }
 
-    /// Returns whether the owner waits for a mark that a ping would give now.
+    /// Returns whether the owner or this standby waits for a mark that a ping would give now.
     pub(crate) fn wants_ping(&self, marks: KnownMarks, now_ms: u64) -> bool {
         let wanted_ms = self.owner_ledger.mark_wanted_ms.filter(|_| self.session == StandbySessionState::Established);
         let alive_ms = marks.alive_ms.and_then(|at_ms| self.marks.owner_ms(at_ms));
-        wanted_ms > alive_ms && self.marks.owner_ms(now_ms) >= wanted_ms
+        marks.awaits_proof(now_ms) || wanted_ms > alive_ms && self.marks.owner_ms(now_ms) >= wanted_ms
     }
 }

@@ -15,7 +15,10 @@ impl WriterStream {
     /// There is a gap from `through_ms` only if the feed does not replay from there.
     pub(super) fn resume(&mut self, epoch: Epoch, reading: TopicReading, through_ms: u64, now: Now) {
         let TopicReading { found, tail_records } = reading;
-        let mut merge = Merge::resume(self.settings.merge.clone(), epoch.0, found.tail);
+        let after_hole = std::mem::take(&mut self.after_hole);
+        let (ahead, tail) = found.tail.into_iter().partition(|record| after_hole.contains(&record.id));
+        let mut merge = Merge::resume(self.settings.merge.clone(), epoch.0, tail);
+        merge.expect_in_replay(ahead);
         merge.inspect(INSPECTOR);
         self.prepare_ledger(&mut merge);
         let mut owner = StreamOwner::new(epoch, &self.settings, merge, found.offsets, found.payload_bytes_max);

@@ -11,12 +11,25 @@ impl WriterStream {
         self.has_marks = true;
     }
 
+    #[cfg(feature = "faults")]
+    pub(crate) fn experiment(&mut self, experiment: twinfeed_dedup::Experiment) {
+        self.experiment = experiment;
+        if let Some(owner) = self.owner() {
+            owner.merge.experiment(experiment);
+        }
+    }
+
     /// Handles a mark of one of this node's connections.
     pub(crate) fn marked(&mut self, socket: u64, mark: Mark, now: Now) {
         if self.numbering.socket() != Some(socket) {
             return self.local_secondary_marked(socket, mark, now);
         }
         self.inbox.consumed();
+        let mark = self.lag.dated_back(mark, self.event_times.is_some());
+        self.apply_mark(mark, now);
+    }
+
+    pub(super) fn apply_mark(&mut self, mark: Mark, now: Now) {
         self.marks.note(mark);
         match &mut self.phase {
             StreamPhase::Owner(owner) => owner.own_mark(mark, now.ms()),

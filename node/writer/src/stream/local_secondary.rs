@@ -7,6 +7,7 @@ use twinfeed_dedup::{Mark, SubscriptionId};
 
 use super::WriterStream;
 use crate::{
+    feed_lag::ConnectionLag,
     frame::{EndKind, FeedEvent},
     io::{ConnectionSnapshot, Now, Output},
     stream::phase::StreamPhase,
@@ -32,6 +33,7 @@ pub(super) struct LocalSecondary {
 struct SecondaryConnection {
     numbering: FrameNumbering,
     inbox: InboxProgress,
+    lag: ConnectionLag,
     reconnect_policy: ReconnectPolicy,
     /// The connection was opened with earlier settings.
     is_outdated: bool,
@@ -67,6 +69,7 @@ impl WriterStream {
         match event {
             FeedEvent::Opened { subscription, .. } => {
                 connection.reconnect_policy.opened(now.ms());
+                connection.lag.reconnected();
                 owner.local_secondary_subscription(Some(connection.numbering.opened(subscription)), now.ms());
             }
             FeedEvent::Closed { .. } => {
@@ -74,10 +77,14 @@ impl WriterStream {
                 owner.local_secondary_subscription(None, now.ms());
             }
             FeedEvent::Frames { subscription, frames } => {
+                let mark = self.event_times.as_ref().and_then(|reader| connection.lag.sample(reader, &frames, now));
                 let numbering = &mut connection.numbering;
                 let identity = &self.settings.identity;
                 let frames = frames.into_iter().filter_map(|frame| numbering.number(subscription, frame, identity));
                 owner.local_secondary_frames(frames, now.ms());
+                if let Some(mark) = mark.filter(|_| owner.has_local_secondary()) {
+                    owner.merge.mark(SubscriptionId(subscription), mark, now.ms());
+                }
             }
             FeedEvent::ConnectFailed { .. } | FeedEvent::GaveUp { .. } => {}
         }
@@ -89,6 +96,7 @@ impl WriterStream {
         let (StreamPhase::Owner(owner), Some(connection)) = (&mut self.phase, connection) else { return };
         connection.inbox.consumed();
         if owner.has_local_secondary() {
+            let mark = connection.lag.dated_back(mark, self.event_times.is_some());
             owner.merge.mark(SubscriptionId(socket), mark, now.ms());
         }
     }

@@ -5,8 +5,12 @@ use twinfeed_dedup::Side;
 use super::{WriterStream, phase::StreamPhase};
 use crate::{
     io::{ConnectionSnapshot, Now},
+    report::FeedObservations,
     subscription::reconnect::SubscriptionLag,
 };
+
+/// Time for which the status says that the feed has repeated a data message.
+const REPEAT_SHOWN_MS: u64 = 10 * 60 * 1_000;
 
 /// The actions that a stream's tick requests from the writer.
 #[derive(Debug, Default)]
@@ -60,7 +64,7 @@ impl WriterStream {
             StreamPhase::Standby(standby) => {
                 actions.probe_kafka = standby.tick(read_through_ms, now.ms());
                 standby.offer_marks(self.marks);
-                standby.is_subscribing = self.has_marks && !self.marks.has_all_channels(now.ms());
+                standby.is_subscribing = self.has_marks && !self.marks.has_all_channels();
                 away_until_ms = standby.suspended_until_ms(now.ms());
                 self.reporter.standing(standby, now);
                 if let Some(numbers) = &mut self.numbers {
@@ -76,7 +80,22 @@ impl WriterStream {
         actions.away_ms = self.suspension.update(away_until_ms, now.ms());
         actions.reconnect = self.reconnect_reason(now);
         self.reporter.tick(&snapshot.subscription, kafka_connected, now);
+        self.reporter.observed(self.observations(now));
         actions
+    }
+
+    fn observations(&self, now: Now) -> FeedObservations {
+        let owner = if let StreamPhase::Owner(owner) = &self.phase { Some(owner) } else { None };
+        let is_connected = self.numbering.live().is_some();
+        let repeated_ms = owner.and_then(|owner| owner.merge.repeated_data_ms());
+        FeedObservations {
+            lag_ms: self.lag.lag_ms(now).filter(|_| is_connected && self.event_times.is_some()),
+            ignores_pings: is_connected && self.marks.ignores_pings,
+            repeats_data: repeated_ms.is_some_and(|at_ms| now.ms() < at_ms + REPEAT_SHOWN_MS),
+            lacks_numbers: owner
+                .and_then(|owner| owner.order.as_ref())
+                .is_some_and(|order| order.lacks_numbers(now.ms())),
+        }
     }
 
     /// Returns a reason to reconnect this node's subscription: it has been behind the other for too long, or is too old.

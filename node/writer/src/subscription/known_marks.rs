@@ -6,6 +6,7 @@ use twinfeed_dedup::{Confirmation, Mark};
 pub(crate) struct KnownMarks {
     pub(crate) subscribed: Option<(u64, Confirmation)>,
     pub(crate) alive_ms: Option<u64>,
+    pub(crate) ignores_pings: bool,
 }
 
 impl KnownMarks {
@@ -13,6 +14,7 @@ impl KnownMarks {
         match mark {
             Mark::Subscribed { at_ms, confirmation } => self.subscribed = Some((at_ms, confirmation)),
             Mark::Alive { at_ms } => self.alive_ms = self.alive_ms.max(Some(at_ms)),
+            Mark::AnswersPings(answers) => self.ignores_pings = !answers,
             _ => {}
         }
     }
@@ -25,10 +27,13 @@ impl KnownMarks {
         self.subscribed_mark().into_iter().chain(self.alive_ms.map(|at_ms| Mark::Alive { at_ms }))
     }
 
-    /// Returns whether a subscription that delivers live data has all its channels by now.
-    pub(crate) fn has_all_channels(self, now_ms: u64) -> bool {
-        self.subscribed.is_some_and(|(at_ms, confirmation)| {
-            confirmation != Confirmation::SeveralRequests || now_ms >= at_ms + confirmation.allowance_ms()
-        })
+    /// Returns whether the subscription has been alive after its allowance, so that it has all its channels.
+    pub(crate) fn has_all_channels(self) -> bool {
+        self.subscribed.is_some_and(|(at_ms, confirmation)| self.alive_ms >= Some(at_ms + confirmation.allowance_ms()))
+    }
+
+    /// Returns whether a ping that is sent now would show that.
+    pub(crate) fn awaits_proof(self, now_ms: u64) -> bool {
+        !self.has_all_channels() && Self { alive_ms: Some(now_ms), ..self }.has_all_channels()
     }
 }

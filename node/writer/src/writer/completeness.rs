@@ -23,7 +23,7 @@ impl Writer {
     #[cfg(feature = "faults")]
     pub fn experiment(&mut self, experiment: twinfeed_dedup::Experiment) {
         for stream in self.streams.values_mut() {
-            stream.experiment = experiment;
+            stream.experiment(experiment);
         }
     }
 
@@ -40,7 +40,11 @@ impl Writer {
             Fact::TopicCompleteThrough { stream, at_ms } => {
                 self.with(stream, now, |stream, _| stream.topic_is_complete_through(at_ms));
             }
+            Fact::RecordsAfterHole { stream, records } => {
+                self.with(stream, now, |stream, _| stream.after_hole = records)
+            }
             Fact::NamesAdded { stream, names } => self.with(stream, now, |stream, _| stream.names_added(&names)),
+            Fact::EventTimes { stream, reader } => self.with(stream, now, |stream, _| stream.event_times = reader),
             Fact::AnnounceCompleteness(stream) => self.with(stream, now, |stream, _| stream.announce_completeness(now)),
             Fact::Archived { stream, frames, filled } => {
                 self.with(stream, now, |stream, _| stream.archived(frames, &filled))

@@ -14,6 +14,7 @@ use twinfeed_writer::{
     Writer,
     completeness::{BatchCompleteness, ReportedGap},
     event::Event,
+    feed_lag::EventTimeReader,
     frame::FeedEvent,
     record::OutRecord,
     report::WriterReport,
@@ -23,7 +24,7 @@ use crate::{
     agenda::EventQueue,
     connections::{ConnectionStep, RECONNECT_US},
     prng::Prng,
-    server::{Content, Feed, Health, Server},
+    server::{Content, Feed, Health, Server, published_ms},
 };
 
 pub(crate) const STREAM: StreamId = StreamId(1);
@@ -34,6 +35,9 @@ const TICK_US: u64 = 50_000;
 #[derive(Debug)]
 pub(crate) enum Step {
     Publish,
+    /// A captured message is published.
+    #[allow(dead_code, reason = "only the test of the captures has any")]
+    Send(String),
     Connection(u64, ConnectionStep),
     /// A step of one incarnation of a node.
     Node(usize, u64, NodeStep),
@@ -79,8 +83,10 @@ pub(crate) struct Cluster {
     pub(crate) claims: Vec<(usize, u64)>,
     /// The gaps that records carry.
     pub(crate) recorded_gaps: Vec<ReportedGap>,
-    /// A connection has omitted messages although it answered pings. The other one's copies may then be written late.
-    pub(crate) has_omitted: bool,
+    /// A connection has omitted or delayed messages although it answered pings. They may then be written late.
+    pub(crate) may_be_late: bool,
+    /// The number of nodes that read the feed.
+    pub(crate) feeds: u8,
     pub(crate) pings: u64,
     #[cfg(feature = "faults")]
     pub(crate) experiment: twinfeed_dedup::Experiment,
@@ -116,7 +122,8 @@ impl Cluster {
             is_verbose: std::env::var_os("TWINFEED_SEED").is_some(),
             claims: Vec::new(),
             recorded_gaps: Vec::new(),
-            has_omitted: false,
+            may_be_late: false,
+            feeds: 2,
             pings: 0,
             #[cfg(feature = "faults")]
             experiment: Default::default(),
@@ -150,7 +157,7 @@ impl Cluster {
         let settings = StreamSettings {
             connector: "feed".to_owned(),
             topic: "feed".to_owned(),
-            feeds: 2,
+            feeds: self.feeds,
             stream: STREAM,
             since: Epoch(0),
             node: format!("n{node}"),
@@ -169,6 +176,9 @@ impl Cluster {
         #[cfg(feature = "faults")]
         if let Some(writer) = &mut self.nodes[node].writer {
             writer.experiment(self.experiment);
+        }
+        if self.server.feed.has_timestamps {
+            self.learn(node, Fact::EventTimes { stream: STREAM, reader: Some(EventTimeReader::new(published_ms)) });
         }
         self.assume(node);
         self.plan(node, 0, NodeStep::Connect);
@@ -235,8 +245,15 @@ impl Cluster {
 
     /// Makes a node's connection omit live messages, although it still answers pings.
     pub(crate) fn omit(&mut self, node: usize, health: Health) {
-        self.has_omitted = true;
+        self.may_be_late = true;
         self.set_health(node, health);
+    }
+
+    /// Sends one message of a rare kind to the other node only.
+    pub(crate) fn omit_rare_message(&mut self, node: usize) {
+        self.omit(node, Health::Silent);
+        self.send(&format!(r#"{{"type":"halt","id":{}}}"#, self.server.sent.len() + 1));
+        self.omit(node, Health::Good);
     }
 
     // --- the feed ---
@@ -246,10 +263,17 @@ impl Cluster {
         // A half-open connection has to time out, and its successor to subscribe.
         let is_half_open = self.server.connections.values().any(|connection| connection.health == Health::HalfOpen);
         let feed = &self.server.feed;
-        let subscribing_ms = feed.requests as u64 * feed.pace_ms;
+        let subscribing_ms = feed.requests as u64 * feed.pace_ms + feed.stagger_ms;
         self.run_ms(if is_half_open { 26_000 } else { 0 } + subscribing_ms);
         self.is_publishing = false;
         self.run_ms(16_000);
+        // A wrong guess is a fault, and the faults are over.
+        #[cfg(feature = "faults")]
+        for writer in self.nodes.iter_mut().filter_map(|node| node.writer.as_mut()) {
+            writer.experiment(twinfeed_dedup::Experiment::default());
+        }
+        // Without pongs, the client would end its connections after 25 s of silence.
+        self.run_ms(if self.server.feed.answers_pings { 60_000 } else { 0 });
     }
 
     // --- observing and running ---
@@ -318,6 +342,7 @@ impl Cluster {
                 self.agenda
                     .enter(self.now_us + self.server.next_interval_us(&mut self.prng, self.now_us), Step::Publish);
             }
+            Step::Send(payload) => self.send(&payload),
             Step::Connection(socket, step) => self.handle_connection(socket, step),
             Step::Node(node, incarnation, step) if self.nodes[node].incarnation == incarnation => {
                 self.handle_node(node, step)
@@ -342,7 +367,9 @@ impl Cluster {
             NodeStep::Connect if self.now_us < self.away_until_us => self.plan(node, RECONNECT_US, NodeStep::Connect),
             NodeStep::Connect => self.connect(node),
             NodeStep::Look => {
-                let lines = vec![(STREAM, ConnectionSnapshot::default())];
+                let mut snapshot = ConnectionSnapshot::default();
+                snapshot.subscription.connected = self.nodes[node].socket.is_some();
+                let lines = vec![(STREAM, snapshot)];
                 self.give(node, Input::Look(TickSnapshot { kafka_connected: true, lines }));
                 self.audit(node);
                 let requests = self.nodes[node].writer.as_mut().map(Writer::take_ping_requests).unwrap_or_default();

@@ -4,12 +4,12 @@ use bytes::Bytes;
 use twinfeed_writer::{
     Fact,
     frame::{EndKind, FeedEvent, Frame, FrameKind},
-    marks::{Confirmation, MarkSource},
+    marks::{Confirmation, Mark, MarkSource},
 };
 
 use crate::{
     cluster::{Cluster, NodeStep, STREAM, Step},
-    server::{Connection, Health, Message},
+    server::{Connection, Health, Message, Overload},
 };
 
 pub(crate) const RECONNECT_US: u64 = 200_000;
@@ -31,10 +31,15 @@ pub(crate) enum Packet {
 pub(crate) enum ConnectionStep {
     /// The subscription message at this position takes effect.
     Subscribe(usize),
+    /// A symbol starts that is later than its subscription message.
+    Start(usize),
     LastRequestSent,
+    EarlyAck,
     Heartbeat,
     /// The server writes a message that it has delayed.
     Write(Bytes),
+    /// A message leaves the queue of an overloaded server.
+    Dequeue(Packet),
     Arrive(Packet),
 }
 
@@ -44,17 +49,56 @@ pub(crate) struct Client {
     marks: MarkSource,
     pinged_ms: u64,
     heard_ms: u64,
+    /// Set while the connection overlaps with its predecessor: what it has read.
+    set_aside: Option<Vec<Read>>,
+}
+
+#[derive(Debug)]
+enum Read {
+    Frame(Frame),
+    Mark(Mark),
 }
 
 impl Cluster {
     pub(crate) fn connect(&mut self, node: usize) {
         let socket = self.prng.next() >> 20 | 1;
-        let now_ms = self.now().us / 1_000;
-        let client = Client { marks: MarkSource::default(), pinged_ms: now_ms, heard_ms: now_ms };
-        let connection = Connection { node, requests: 0, health: Health::Good, last_arrival_us: 0, client };
-        self.server.connections.insert(socket, connection);
+        self.accept(node, socket, None);
         self.nodes[node].socket = Some(socket);
         self.feed(node, FeedEvent::Opened { subscription: socket, connect_ms: 1 });
+        self.begin_subscribing(socket);
+    }
+
+    /// Replaces a node's connection as the feed client does when no other subscription covers the stream: it sets the frames
+    /// of the successor aside until that has taken effect, and pings the predecessor before it closes it.
+    pub(crate) fn renew(&mut self, node: usize) {
+        let Some(old) = self.nodes[node].socket else { return };
+        let (subscription, dialed_us) = (self.prng.next() >> 20 | 1, self.now_us);
+        self.accept(node, subscription, Some(Vec::new()));
+        self.begin_subscribing(subscription);
+        let round_trip_ms = self.server.feed.latency_ms[node] + 5;
+        self.run_ms(2 * round_trip_ms + twinfeed_writer::marks::HANDOVER_MS);
+        self.check_connection(node, true);
+        self.run_ms(round_trip_ms);
+
+        self.server.connections.remove(&old);
+        self.feed(node, FeedEvent::Closed { subscription: old, kind: EndKind::Restart, reason: "replaced".to_owned() });
+        self.nodes[node].socket = Some(subscription);
+        self.feed(node, FeedEvent::Opened { subscription, connect_ms: (self.now_us - dialed_us) / 1_000 });
+        for read in self.connection_of(node).and_then(|it| it.client.set_aside.take()).unwrap_or_default() {
+            self.forward(node, subscription, read);
+        }
+    }
+
+    fn accept(&mut self, node: usize, socket: u64, set_aside: Option<Vec<Read>>) {
+        let now_ms = self.now().us / 1_000;
+        let client = Client { marks: MarkSource::default(), pinged_ms: now_ms, heard_ms: now_ms, set_aside };
+        let has_started = vec![false; self.server.feed.symbols];
+        let connection =
+            Connection { node, has_started, overload: None, health: Health::Good, last_arrival_us: 0, client };
+        self.server.connections.insert(socket, connection);
+    }
+
+    fn begin_subscribing(&mut self, socket: u64) {
         if let Some(welcome) = self.server.welcome(socket) {
             self.transmit(socket, Packet::Data(welcome));
         }
@@ -66,8 +110,11 @@ impl Cluster {
                 ConnectionStep::Subscribe(request),
             );
         }
+        let last_request_ms = (feed.requests as u64 - 1) * feed.pace_ms;
         if !feed.is_acknowledged {
-            self.after_ms((feed.requests as u64 - 1) * feed.pace_ms, socket, ConnectionStep::LastRequestSent);
+            self.after_ms(last_request_ms, socket, ConnectionStep::LastRequestSent);
+        } else if feed.acknowledges_early {
+            self.after_ms(last_request_ms, socket, ConnectionStep::EarlyAck);
         }
         if let Some((_, every_ms)) = self.server.heartbeat(socket, 0) {
             self.after_ms(every_ms, socket, ConnectionStep::Heartbeat);
@@ -97,10 +144,23 @@ impl Cluster {
         }
     }
 
+    /// Makes the server fall behind on a node's connection, and catch up from `lasts_ms` on.
+    pub(crate) fn overload(&mut self, node: usize, growth: f64, peak_ms: u64, lasts_ms: u64) {
+        self.note(|| format!("n{node} falls {peak_ms} ms behind, at {growth} s a second, for {lasts_ms} ms"));
+        self.may_be_late = true;
+        let from_us = self.now_us;
+        let overload = Overload { from_us, growth, peak_us: peak_ms * 1_000, until_us: from_us + lasts_ms * 1_000 };
+        // A second overload could let a message overtake the queue of the first.
+        let is_drained = |it: &&mut Connection| it.overload.is_none_or(|it| from_us > it.until_us + 2 * it.peak_us);
+        if let Some(connection) = self.connection_of(node).filter(is_drained) {
+            connection.overload = Some(overload);
+        }
+    }
+
     /// Sends the next events of the live stream now.
     pub(crate) fn publish(&mut self, events: usize) {
         for _ in 0..events {
-            for (symbol, payload) in self.server.next_event(&mut self.prng) {
+            for (symbol, payload) in self.server.next_event(&mut self.prng, self.now_us) {
                 self.send_of(symbol, &payload);
             }
         }
@@ -120,8 +180,7 @@ impl Cluster {
     fn send_of(&mut self, symbol: usize, payload: &str) {
         let payload = Bytes::copy_from_slice(payload.as_bytes());
         self.server.sent.push(Message { sent_us: self.now_us, symbol, payload });
-        let request = self.server.feed.request_of(symbol);
-        let subscribed = self.server.connections.iter().filter(|(_, connection)| request < connection.requests);
+        let subscribed = self.server.connections.iter().filter(|(_, connection)| connection.has_started[symbol]);
         for (socket, health) in subscribed.map(|(socket, connection)| (*socket, connection.health)).collect::<Vec<_>>()
         {
             let position = match health {
@@ -129,7 +188,9 @@ impl Cluster {
                 Health::Silent => continue,
                 Health::Stuck(position) => position,
             };
-            self.write(socket, symbol, self.server.sent[position].payload.clone());
+            // A repeat has the delay of its own symbol, so that it does not overtake its original.
+            let Message { symbol, payload, .. } = &self.server.sent[position];
+            self.write(socket, *symbol, payload.clone());
         }
     }
 
@@ -142,6 +203,16 @@ impl Cluster {
     }
 
     fn transmit(&mut self, socket: u64, packet: Packet) {
+        match self.server.connections.get(&socket).and_then(|connection| connection.overload) {
+            Some(overload) if !matches!(packet, Packet::Pong(_)) => {
+                let step = Step::Connection(socket, ConnectionStep::Dequeue(packet));
+                self.agenda.enter(self.now_us + overload.delay_us(self.now_us), step);
+            }
+            _ => self.put_on_wire(socket, packet),
+        }
+    }
+
+    fn put_on_wire(&mut self, socket: u64, packet: Packet) {
         let Some(connection) = self.server.connections.get_mut(&socket) else { return };
         if connection.health == Health::HalfOpen {
             return;
@@ -165,19 +236,18 @@ impl Cluster {
         let feed = &self.server.feed;
         match step {
             ConnectionStep::Subscribe(request) => {
-                connection.requests = request + 1;
-                let is_last = connection.requests == feed.requests;
-                let is_acknowledged = feed.is_acknowledged;
-                if is_last && connection.health != Health::HalfOpen {
-                    self.subscribed_us.push(self.now_us);
-                }
-                if is_last && is_acknowledged {
+                let requested = (0..feed.symbols).filter(|symbol| feed.request_of(*symbol) == request);
+                let (at_once, later): (Vec<_>, Vec<_>) = requested.partition(|symbol| feed.start_ms(*symbol) == 0);
+                if request + 1 == feed.requests && feed.is_acknowledged && !feed.acknowledges_early {
                     self.transmit(socket, Packet::LastAck);
                 }
-                for (symbol, payload) in self.server.preamble(request) {
-                    self.write(socket, symbol, payload);
+                self.start_symbols(socket, &at_once);
+                for symbol in later {
+                    self.after_ms(self.server.feed.start_ms(symbol), socket, ConnectionStep::Start(symbol));
                 }
             }
+            ConnectionStep::Start(symbol) => self.start_symbols(socket, &[symbol]),
+            ConnectionStep::EarlyAck => self.transmit(socket, Packet::LastAck),
             ConnectionStep::LastRequestSent => {
                 let is_single = feed.requests == 1;
                 let confirmation = if is_single { Confirmation::SingleRequest } else { Confirmation::SeveralRequests };
@@ -190,7 +260,19 @@ impl Cluster {
                 self.after_ms(every_ms, socket, ConnectionStep::Heartbeat);
             }
             ConnectionStep::Write(payload) => self.transmit(socket, Packet::Data(payload)),
+            ConnectionStep::Dequeue(packet) => self.put_on_wire(socket, packet),
             ConnectionStep::Arrive(packet) => self.arrive(socket, packet),
+        }
+    }
+
+    fn start_symbols(&mut self, socket: u64, symbols: &[usize]) {
+        let Some(connection) = self.server.connections.get_mut(&socket).filter(|_| !symbols.is_empty()) else { return };
+        symbols.iter().for_each(|symbol| connection.has_started[*symbol] = true);
+        if !connection.has_started.contains(&false) && connection.health != Health::HalfOpen {
+            self.subscribed_us.push(self.now_us);
+        }
+        for (symbol, payload) in self.server.preamble(socket, symbols, self.now_us) {
+            self.write(socket, symbol, payload);
         }
     }
 
@@ -202,22 +284,33 @@ impl Cluster {
         client.heard_ms = now_ms;
         client.marks.data_received(now_ms);
         client.marks.socket_emptied();
-        let mut frames = Vec::new();
+        let mut read = Vec::new();
         match packet {
             Packet::Pong(number) => client.marks.pong_received(number, now_ms),
             Packet::LastAck => client.marks.requests_sent(Confirmation::Acknowledged, now_ms),
-            Packet::Data(payload) => frames.push(Frame { kind: FrameKind::Text, payload, received_at_ns: now.wall_ns }),
+            Packet::Data(payload) => {
+                read.push(Read::Frame(Frame { kind: FrameKind::Text, payload, received_at_ns: now.wall_ns }));
+            }
         }
-        let marks: Vec<_> = std::iter::from_fn(|| client.marks.next_mark()).collect();
-        if let Some(frame) = frames.first() {
-            self.trace(|| format!("n{node} receives {}", String::from_utf8_lossy(&frame.payload)));
-            self.feed(node, FeedEvent::Frames { subscription, frames });
-        }
-        for mark in marks {
-            self.trace(|| format!("n{node} marks {mark:?}"));
-            self.learn(node, Fact::Marked { stream: STREAM, subscription, mark });
+        read.extend(std::iter::from_fn(|| client.marks.next_mark()).map(Read::Mark));
+        match &mut client.set_aside {
+            Some(set_aside) => set_aside.extend(read),
+            None => read.into_iter().for_each(|read| self.forward(node, subscription, read)),
         }
         self.ping_if_due(subscription);
+    }
+
+    fn forward(&mut self, node: usize, subscription: u64, read: Read) {
+        match read {
+            Read::Frame(frame) => {
+                self.trace(|| format!("n{node} receives {}", String::from_utf8_lossy(&frame.payload)));
+                self.feed(node, FeedEvent::Frames { subscription, frames: vec![frame] });
+            }
+            Read::Mark(mark) => {
+                self.trace(|| format!("n{node} marks {mark:?}"));
+                self.learn(node, Fact::Marked { stream: STREAM, subscription, mark });
+            }
+        }
     }
 
     /// Runs the timers of a node's connection. `is_ping_requested` by its writer.
@@ -243,6 +336,7 @@ impl Cluster {
         }
         client.pinged_ms = now_ms;
         let number = client.marks.ping_sent(now_ms);
+        client.marks.expect_answer(now_ms);
         self.pings += 1;
         if self.server.feed.answers_pings {
             self.transmit(socket, Packet::Pong(number));

@@ -307,7 +307,7 @@ fn a_symbol_that_one_subscription_adds_starts_with_its_snapshot() {
         cluster.disconnect(1);
         cluster.run_ms(210);
         cluster.send_to(1, r#"{"type":"snapshot","symbol":"ETH","id":0}"#);
-        for id in 1..=100 {
+        for id in 1..=200 {
             cluster.run_ms(40);
             cluster.send_to(1, &format!(r#"{{"type":"update","symbol":"ETH","id":{id}}}"#));
             if removes_one {
@@ -323,6 +323,6 @@ fn a_symbol_that_one_subscription_adds_starts_with_its_snapshot() {
             .iter()
             .filter_map(|record| str::from_utf8(&record.payload).ok()?.split_once(r#""ETH","id":"#));
         let ids: Vec<_> = added.map(|(_, id)| id.trim_end_matches('}').parse::<u32>().expect("a number")).collect();
-        assert_eq!(ids, (0..=100).collect::<Vec<_>>(), "{removes_one}");
+        assert_eq!(ids, (0..=200).collect::<Vec<_>>(), "{removes_one}");
     }
 }

@@ -91,7 +91,7 @@ pub(crate) fn judge(cluster: &Cluster) -> Verdict {
         }
         verdict.lost += usize::from(is_lost);
         verdict.unreported += usize::from(is_unreported);
-        verdict.called_complete += usize::from(is_called_complete && (is_lost || !cluster.has_omitted));
+        verdict.called_complete += usize::from(is_called_complete && (is_lost || !cluster.may_be_late));
     }
     verdict
 }
@@ -107,16 +107,17 @@ fn wrong_books(cluster: &Cluster) -> usize {
     let mut books = HashMap::new();
     let mut wrong = 0;
     for record in &cluster.topic {
-        let parse = |prefix: &str| {
-            let rest = str::from_utf8(record.payload.strip_prefix(prefix.as_bytes())?.strip_suffix(b"}")?).ok()?;
-            let (symbol, id) = rest.split_once(r#"","id":"#)?;
-            Some((symbol, id.parse::<u64>().ok()?))
-        };
-        if let Some((symbol, id)) = parse(r#"{"type":"snapshot","book":""#) {
-            wrong += usize::from(books.insert(symbol, id) > Some(id));
-        } else if let Some((symbol, id)) = parse(r#"{"type":"update","book":""#) {
-            wrong += usize::from(books.insert(symbol, id) != Some(id - 1));
-        }
+        let Some((is_snapshot, symbol, id)) = book_message(&record.payload) else { continue };
+        let before = books.insert(symbol, id);
+        wrong += usize::from(if is_snapshot { before > Some(id) } else { before != Some(id - 1) });
     }
     wrong
+}
+
+/// Returns whether a message of a book is a snapshot, its symbol and its id.
+fn book_message(payload: &[u8]) -> Option<(bool, &str, u64)> {
+    let (kind, rest) = str::from_utf8(payload).ok()?.split_once(r#"","book":""#)?;
+    let (symbol, rest) = rest.split_once(r#"","id":"#)?;
+    let id = rest.split([',', '}']).next()?.parse().ok()?;
+    Some((kind.ends_with("snapshot") || rest.contains("[1,2]"), symbol, id))
 }

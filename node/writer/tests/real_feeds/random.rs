@@ -1,125 +1,38 @@
 //! Random faults on random feeds.
 
-use std::env;
+use std::{collections::BTreeMap, env};
 
 use crate::{
-    cluster::Cluster,
-    draw::{create, draw_feed, pick, seeds, with_hard_traits},
-    oracle::{Verdict, judge},
-    prng::Prng,
-    server::{Content, Feed, Health},
+    contract::Breach,
+    draw::seeds,
+    faults::{
+        Mode, Run,
+        Servers::{Breaking, InsideContract, Mixed},
+        run,
+    },
+    oracle::Verdict,
 };
 
 /// Seeds beyond the usual range that have exposed a defect.
 const SINGLE_REGRESSIONS: &[u64] = &[
     1077, 1146, 1473, 1864, 10645, 10718, 10915, 11040, 11359, 11794, 12002, 12559, 12801, 12997, 13120, 13333, 13508,
     13541, 14407, 14780, 15149, 15300, 16293, 16401, 16449, 16851, 17203, 17480, 18642, 18718, 20094, 20432, 20998,
-    21318, 21915, 22131, 22573, 23121, 24877, 25037, 25059, 27051, 104429, 109530,
+    21318, 21915, 22131, 22573, 23121, 24877, 25037, 25059, 27051, 104429, 109530, 241130, 295925,
 ];
+const SINGLE_INSIDE_REGRESSIONS: &[u64] = &[1000394, 1002417, 1003265, 1003920, 1005860, 1008842];
 const ANY_REGRESSIONS: &[u64] =
     &[1269, 2885, 10369, 10941, 11004, 12191, 12198, 12662, 12895, 13279, 15024, 16460, 16925, 17602, 22889, 100916];
 
-/// A run's verdict, feed and counters.
-struct Run {
-    feed: Feed,
-    verdict: Verdict,
-    faults: u64,
-    /// Times that the stream did not become redundant within 40 live messages or a minute, whichever is later.
-    stalls: u64,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mode {
-    /// Each fault hits a redundant stream.
-    Single,
-    /// Faults do not wait for the stream to be redundant, and some hit both subscriptions.
-    Any,
-    /// Like `Any`, on a feed with distinct payloads, and without the faults that only a comparison can detect.
-    #[cfg(feature = "faults")]
-    Distinct,
-}
-
-fn run(seed: u64, mode: Mode, prepare: impl Fn(&mut Cluster)) -> Run {
-    let mut prng = Prng::new(!seed);
-    let mut feed = with_hard_traits(draw_feed(&mut prng), &mut prng);
-    let is_distinct = !matches!(mode, Mode::Single | Mode::Any);
-    if is_distinct && feed.content != Content::Book {
-        feed.content = Content::Trades { repeats: 0.0 };
-    }
-    let mut cluster = Cluster::new(feed.clone(), seed);
-    prepare(&mut cluster);
-    let interval_ms = feed.interval_ms();
-    create(&mut cluster, &mut prng);
-    let mut faults = 0;
-    let mut stalls = 0;
-    for round in 0..3 {
-        let waits = round == 0 || mode == Mode::Single || prng.chance(0.3);
-        if waits && !cluster.await_redundant(60_000.max(40 * interval_ms)) && !is_distinct {
-            stalls += 1;
-            break;
-        }
-        let pause_ms_max = pick(&mut prng, &[1, 300, 3_000, 3_000, (4_000 * interval_ms).min(15_000) as usize]);
-        cluster.run_ms(prng.below(pause_ms_max) as u64);
-        if mode != Mode::Single || cluster.is_redundant() {
-            inject(&mut cluster, &mut prng, mode);
-            faults += 1;
-        }
-    }
-    cluster.run_ms(3_000 + 3 * interval_ms);
-    cluster.finish();
-    Run { feed, verdict: judge(&cluster), faults, stalls }
-}
-
-fn inject(cluster: &mut Cluster, prng: &mut Prng, mode: Mode) {
-    let Feed { content, interval_us, is_irregular, .. } = cluster.server.feed;
-    // A silent subscription is detected within a known time only on a steady feed.
-    let is_steady = interval_us <= 100_000 && !is_irregular && !matches!(content, Content::Recounted { .. });
-    // By content, a connection that is stuck on a recurring payload is indistinguishable from real repeats.
-    let recurs = matches!(content, Content::Trades { repeats } if repeats > 0.0);
-    let stuck = |cluster: &Cluster| cluster.server.sent.len().checked_sub(1).filter(|_| !recurs).map(Health::Stuck);
-    let node = prng.below(2);
-    // Until a fault is detected, the stream is only nominally redundant, so a single fault is left to run its course.
-    let settle = |cluster: &mut Cluster, ms: u64| cluster.run_ms(if mode == Mode::Single { ms } else { 0 });
-    match prng.below(if mode == Mode::Single { 11 } else { 14 }) {
-        0..3 => cluster.kill_owner(),
-        3 => cluster.fail_over(),
-        4 => cluster.restart_standby(),
-        5 => cluster.break_relay(),
-        6 if mode == Mode::Single && is_steady => {
-            // A subscription that misses messages right after it was the only one is distrusted for that time too: a gap.
-            cluster.run_ms(5_000);
-            cluster.omit(node, pick(prng, &[Some(Health::Silent), stuck(cluster)]).unwrap_or(Health::Silent));
-            cluster.run_ms(14_000);
-        }
-        6 if mode == Mode::Any && is_steady && !recurs => cluster.omit(node, stuck(cluster).unwrap_or(Health::Good)),
-        6 | 7 => cluster.disconnect(node),
-        8 | 9 => {
-            cluster.set_health(node, Health::HalfOpen);
-            settle(cluster, 26_000);
-        }
-        10 => {
-            let ms = pick(prng, &[500, 3_000, 14_000]);
-            cluster.stall(node, ms);
-            settle(cluster, ms + 1_000);
-        }
-        11 | 12 => cluster.outage(pick(prng, &[10, 1_000, 5_000, 15_000])),
-        _ => {
-            if prng.chance(0.3) {
-                cluster.log_start = cluster.topic.len();
-            }
-            cluster.restart_all(pick(prng, &[100, 5_000]));
-        }
-    }
-}
-
-/// Runs the seeds and asserts that `holds` for each.
-fn check(name: &str, run: impl Fn(u64) -> Run, holds: impl Fn(&Verdict) -> bool) {
+/// Runs the seeds and asserts that `holds` for each. Returns the number of runs that are not exact.
+fn check(name: &str, run: impl Fn(u64) -> Run, holds: impl Fn(&Verdict) -> bool) -> usize {
     let mut total = Verdict::default();
     let mut faults = 0;
     let mut stalls = 0;
     let mut bad = Vec::new();
+    let mut inexact = 0;
     for seed in seeds() {
         let run = run(seed);
+        inexact += usize::from(!run.verdict.is_exact());
         faults += run.faults;
         stalls += run.stalls;
         total.lost += run.verdict.lost;
@@ -136,7 +49,7 @@ fn check(name: &str, run: impl Fn(u64) -> Run, holds: impl Fn(&Verdict) -> bool)
     }
     let runs = seeds().len() as u64;
     println!(
-        "{name}: {runs} runs, {faults} faults, {stalls} never redundant, {} failed; in total {total:?}",
+        "{name}: {runs} runs, {faults} faults, {stalls} never redundant, {} failed, {inexact} not exact; in total {total:?}",
         bad.len()
     );
     assert!(
@@ -145,6 +58,7 @@ fn check(name: &str, run: impl Fn(u64) -> Run, holds: impl Fn(&Verdict) -> bool)
         bad[0]
     );
     assert!(runs == 1 || faults > 2 * runs && stalls * 50 < runs, "too little happened for the runs to count");
+    inexact
 }
 
 fn is_reported(verdict: &Verdict) -> bool {
@@ -152,27 +66,74 @@ fn is_reported(verdict: &Verdict) -> bool {
 }
 
 #[test]
+fn single_faults_inside_the_contract_lose_nothing_and_keep_every_book() {
+    let holds = |verdict: &Verdict| is_reported(verdict) && verdict.lost == 0 && verdict.wrong_books == 0;
+    let run = |seed| {
+        let run = run(seed, Mode::Single, InsideContract, |_| {});
+        if holds(&run.verdict) && !run.verdict.is_exact() {
+            println!("seed {seed} is not exact: {:?} of {:?}", run.verdict, run.feed);
+        }
+        run
+    };
+    let inexact = check("single_faults_inside", run, holds);
+    assert!(inexact * 1_000 < seeds().len(), "{inexact} runs have a duplicate, a late message or a needless gap");
+}
+
+#[test]
+fn any_faults_inside_the_contract_lose_nothing_outside_a_gap() {
+    check("any_faults_inside", |seed| run(seed, Mode::Any, InsideContract, |_| {}), is_reported);
+}
+
+#[test]
 fn single_faults_on_a_redundant_stream_are_exact() {
-    check("single_faults", |seed| run(seed, Mode::Single, |_| {}), Verdict::is_exact);
+    check("single_faults_on", |seed| run(seed, Mode::Single, Mixed, |_| {}), Verdict::is_exact);
 }
 
 #[test]
 fn any_faults_lose_nothing_outside_a_gap() {
-    check("any_faults", |seed| run(seed, Mode::Any, |_| {}), is_reported);
+    check("any_faults_lose", |seed| run(seed, Mode::Any, Mixed, |_| {}), is_reported);
+}
+
+/// Prints the rates of `docs/guarantee.md`. The seed selects the breach and the mode.
+#[test]
+fn outside_the_contract_most_runs_are_right() {
+    let mut table: BTreeMap<(Breach, bool), [usize; 5]> = BTreeMap::new();
+    for seed in seeds() {
+        let breach = Breach::ALL[seed as usize / 2 % Breach::ALL.len()];
+        let mode = if seed % 2 == 0 { Mode::Single } else { Mode::Any };
+        let Run { verdict, feed, .. } = run(seed, mode, Breaking(breach), |_| {});
+        assert_eq!(verdict.unaccounted, 0, "seed {seed}");
+        let is_wrong = !is_reported(&verdict) || mode == Mode::Single && !verdict.is_exact();
+        if is_wrong {
+            println!("seed {seed}, {breach:?}, {mode:?}: {verdict:?} of {feed:?}");
+        }
+        let is_spoilt = verdict.duplicated + verdict.out_of_order + verdict.wrong_books > 0;
+        let counted = [true, !is_reported(&verdict), is_spoilt, verdict.gaps > 0, is_wrong];
+        let row = table.entry((breach, mode == Mode::Any)).or_default();
+        row.iter_mut().zip(counted).for_each(|(count, is_counted)| *count += usize::from(is_counted));
+    }
+    println!("breach, any faults: runs, with an unreported loss, with a duplicate or a wrong order, with a gap, wrong");
+    table.iter().for_each(|(key, row)| println!("{key:?}: {row:?}"));
+    let [runs, wrong] = [0, 4].map(|column| table.values().map(|row| row[column]).sum::<usize>());
+    assert!(runs == 1 || wrong * 10 < runs, "{wrong} of {runs} runs are wrong");
 }
 
 #[test]
 fn seeds_that_have_exposed_a_defect_pass() {
-    let is_inexact = |seed: &&u64| !run(**seed, Mode::Single, |_| {}).verdict.is_exact();
-    let loses = |seed: &&u64| !is_reported(&run(**seed, Mode::Any, |_| {}).verdict);
+    let is_inexact = |seed: &&u64| !run(**seed, Mode::Single, Mixed, |_| {}).verdict.is_exact();
+    let loses = |seed: &&u64| !is_reported(&run(**seed, Mode::Any, Mixed, |_| {}).verdict);
     let single: Vec<_> = SINGLE_REGRESSIONS.iter().filter(is_inexact).collect();
     let any: Vec<_> = ANY_REGRESSIONS.iter().filter(loses).collect();
     assert!(single.is_empty() && any.is_empty(), "single_faults fails with {single:?}, and any_faults with {any:?}");
+    for seed in SINGLE_INSIDE_REGRESSIONS {
+        let verdict = run(*seed, Mode::Single, InsideContract, |_| {}).verdict;
+        assert!(verdict.is_exact(), "single_faults_inside fails with {seed}: {verdict:?}");
+    }
 }
 
 #[cfg(feature = "faults")]
 fn guessing(seed: u64, bug: Option<twinfeed_dedup::LedgerBug>) -> Run {
-    run(seed, Mode::Distinct, |cluster| {
+    run(seed, Mode::Distinct, InsideContract, |cluster| {
         cluster.experiment.guess_seed = Some(seed);
         cluster.experiment.bug = bug;
     })
@@ -188,6 +149,11 @@ fn each_guess_may_be_wrong_without_an_unreported_loss() {
 #[cfg(feature = "faults")]
 #[test]
 fn each_removed_rule_of_the_ledger_is_detected() {
+    use crate::{
+        cluster::Cluster,
+        oracle::judge,
+        server::{Feed, Health},
+    };
     use twinfeed_dedup::LedgerBug::{
         CompleteBeforeCommit, DiscardKeepsClaim, NoAllowance, NoGaps, OmissionsKeepClaim, RedundantWithoutClaim,
         UndecidedFramesCount,
@@ -229,8 +195,9 @@ fn each_omitted_rule_is_detected() {
     };
     for bug in [NoTimeBound, WriteBackwards, NoHolding, NoGaps, NoQuietCut, WholeBuffer, NumberIsIdentity] {
         let is_noticed = |seed: &u64| {
-            let [with_rule, without] = [None, Some(bug)]
-                .map(|bug| [Mode::Single, Mode::Any].map(|mode| run(*seed, mode, |cluster| cluster.options.bug = bug)));
+            let [with_rule, without] = [None, Some(bug)].map(|bug| {
+                [Mode::Single, Mode::Any].map(|mode| run(*seed, mode, Mixed, |cluster| cluster.options.bug = bug))
+            });
             let holds =
                 |[single, any]: &[Run; 2]| single.verdict.is_exact() && single.stalls == 0 && is_reported(&any.verdict);
             holds(&with_rule)

@@ -7,7 +7,8 @@ use crate::{
     server::{Feed, Heartbeats},
 };
 
-const MS_MAX: u64 = 5_000;
+/// Five seconds beyond the allowance for a subscription to take effect.
+const MS_MAX: u64 = 4_000 + 5_000;
 const MESSAGES_MAX: usize = 10;
 /// Allowed for the last of those messages to arrive, beyond the latency, and for a commit and the next status report.
 const REPORT_MS: u64 = 200;
@@ -25,7 +26,7 @@ fn time_redundancy(cluster: &mut Cluster) -> (u64, bool) {
 }
 
 #[test]
-fn ninety_nine_percent_are_redundant_within_ten_messages_or_five_seconds() {
+fn ninety_nine_percent_are_redundant_within_ten_messages_or_nine_seconds() {
     let mut times_ms = Vec::new();
     let mut late = 0;
     for seed in seeds() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::{connections::Client, prng::Prng};
+use crate::{cluster::START_MS, connections::Client, prng::Prng};
 
 /// What the live messages look like.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -63,6 +63,16 @@ pub(crate) struct Feed {
     pub(crate) answers_pings: bool,
     /// The share of messages that are of a rare kind.
     pub(crate) rare: f64,
+    /// The symbols of a subscription message start one after another within this time.
+    pub(crate) stagger_ms: u64,
+    /// The server acknowledges the subscription messages as soon as it has read them, before it acts on them.
+    pub(crate) acknowledges_early: bool,
+    /// A book's snapshot has the same words as its updates.
+    pub(crate) has_similar_snapshots: bool,
+    /// Messages have the time at which they were published, and the nodes read it.
+    pub(crate) has_timestamps: bool,
+    /// The server's clock is ahead of the nodes' by this much.
+    pub(crate) clock_ahead_ms: i64,
 }
 
 impl Feed {
@@ -85,6 +95,11 @@ impl Feed {
             is_acknowledged: false,
             answers_pings: true,
             rare: 0.0,
+            stagger_ms: 0,
+            acknowledges_early: false,
+            has_similar_snapshots: false,
+            has_timestamps: false,
+            clock_ahead_ms: 0,
         }
     }
 
@@ -95,6 +110,11 @@ impl Feed {
     /// Returns the position of the subscription message for a symbol.
     pub(crate) fn request_of(&self, symbol: usize) -> usize {
         symbol * self.requests / self.symbols
+    }
+
+    /// Returns how much later than its subscription message a symbol takes effect.
+    pub(crate) fn start_ms(&self, symbol: usize) -> u64 {
+        self.stagger_ms * symbol as u64 / self.symbols as u64
     }
 
     pub(crate) fn delay_ms(&self, socket: u64, symbol: usize) -> u64 {
@@ -114,11 +134,31 @@ pub(crate) enum Health {
     HalfOpen,
 }
 
+/// An overloaded server's queue for one connection. Answers to pings overtake it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Overload {
+    /// From this time on, each message waits longer than the one before, by `growth` times their distance.
+    pub(crate) from_us: u64,
+    pub(crate) growth: f64,
+    pub(crate) peak_us: u64,
+    /// When the server begins to catch up.
+    pub(crate) until_us: u64,
+}
+
+impl Overload {
+    /// Returns how long a message waits that is queued at this time.
+    pub(crate) fn delay_us(self, at_us: u64) -> u64 {
+        let grown_us = ((at_us.min(self.until_us) - self.from_us) as f64 * self.growth) as u64;
+        grown_us.min(self.peak_us).saturating_sub(at_us.saturating_sub(self.until_us) * 9 / 10)
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) node: usize,
-    /// The number of subscription messages that have taken effect.
-    pub(crate) requests: usize,
+    /// By symbol: the subscription has taken effect.
+    pub(crate) has_started: Vec<bool>,
+    pub(crate) overload: Option<Overload>,
     pub(crate) health: Health,
     /// Frames arrive in order: none before this time.
     pub(crate) last_arrival_us: u64,
@@ -144,17 +184,47 @@ pub(crate) struct Server {
     burst: u32,
     /// The id of each book's last update.
     books: Vec<u64>,
+    /// A captured preamble. Each message says whether it is a snapshot, which differs between connections.
+    pub(crate) captured_preamble: Vec<(bool, String)>,
 }
 
 impl Server {
     pub(crate) fn new(feed: Feed) -> Self {
-        Self { books: vec![0; feed.symbols], feed, sent: Vec::new(), connections: BTreeMap::new(), number: 0, burst: 0 }
+        Self {
+            books: vec![0; feed.symbols],
+            feed,
+            sent: Vec::new(),
+            connections: BTreeMap::new(),
+            number: 0,
+            burst: 0,
+            captured_preamble: Vec::new(),
+        }
     }
 
     /// Returns the messages of the live stream's next event, each with its symbol.
-    pub(crate) fn next_event(&mut self, prng: &mut Prng) -> Vec<(usize, String)> {
+    pub(crate) fn next_event(&mut self, prng: &mut Prng, now_us: u64) -> Vec<(usize, String)> {
         let symbol = if self.feed.symbols > 1 { prng.below(self.feed.symbols) } else { 0 };
-        self.payloads(symbol, prng).into_iter().map(|payload| (symbol, payload)).collect()
+        self.payloads(symbol, prng).into_iter().map(|payload| (symbol, self.stamped(payload, now_us))).collect()
+    }
+
+    fn stamped(&self, mut payload: String, now_us: u64) -> String {
+        if self.feed.has_timestamps {
+            payload.pop();
+            let at_ms = (START_MS + now_us / 1_000).saturating_add_signed(self.feed.clock_ahead_ms);
+            payload += &format!(r#","at":{at_ms}}}"#);
+        }
+        payload
+    }
+
+    /// Returns the snapshot of a book. One that resembles an update differs from it by a second level.
+    fn snapshot(&self, symbol: usize, now_us: u64) -> Bytes {
+        let id = self.books[symbol];
+        let payload = if self.feed.has_similar_snapshots {
+            format!(r#"{{"type":"update","book":"S{symbol}","id":{id},"levels":[1,2]}}"#)
+        } else {
+            format!(r#"{{"type":"snapshot","book":"S{symbol}","id":{id}}}"#)
+        };
+        self.stamped(payload, now_us).into()
     }
 
     fn payloads(&mut self, symbol: usize, prng: &mut Prng) -> Vec<String> {
@@ -167,7 +237,8 @@ impl Server {
             Content::Cycle => vec![trade(id % 3)],
             Content::Book => {
                 self.books[symbol] += 1;
-                vec![format!(r#"{{"type":"update","book":"S{symbol}","id":{}}}"#, self.books[symbol])]
+                let levels = if self.feed.has_similar_snapshots { r#","levels":[1]"# } else { "" };
+                vec![format!(r#"{{"type":"update","book":"S{symbol}","id":{}{levels}}}"#, self.books[symbol])]
             }
             Content::Numbered { reset_after, tickers } => {
                 self.number = self.number % reset_after + 1;
@@ -214,18 +285,19 @@ impl Server {
         self.feed.has_welcome.then(|| format!(r#"{{"type":"welcome","connection":{socket}}}"#).into())
     }
 
-    /// Returns the messages that a connection gets when one of its subscription messages takes effect, with their symbols.
-    pub(crate) fn preamble(&self, request: usize) -> Vec<(usize, Bytes)> {
-        let acks = (0..if request == 0 { self.feed.acks } else { 0 })
+    /// Returns the messages that a connection gets when these symbols start, each with its symbol.
+    pub(crate) fn preamble(&self, socket: u64, symbols: &[usize], now_us: u64) -> Vec<(usize, Bytes)> {
+        let is_first = symbols.contains(&0);
+        let acks = (0..if is_first { self.feed.acks } else { 0 })
             .map(|ack| (0, format!(r#"{{"type":"subscribed","channel":{ack}}}"#).into()));
-        let is_requested = |symbol: usize| self.feed.request_of(symbol) == request;
-        let books = (0..self.feed.symbols).filter(|symbol| self.feed.content == Content::Book && is_requested(*symbol));
-        let snapshots = books.map(|symbol| {
-            (symbol, format!(r#"{{"type":"snapshot","book":"S{symbol}","id":{}}}"#, self.books[symbol]).into())
+        let captured = self.captured_preamble.iter().filter(|_| is_first).map(|(is_snapshot, payload)| {
+            (0, if *is_snapshot { with_changed_digits(payload, socket) } else { payload.clone().into() })
         });
+        let books = symbols.iter().filter(|_| self.feed.content == Content::Book);
+        let snapshots = books.map(|symbol| (*symbol, self.snapshot(*symbol, now_us)));
         let latest = self.sent[self.sent.len().saturating_sub(self.feed.replay)..].iter();
-        let replay = latest.filter(|it| is_requested(it.symbol)).map(|it| (it.symbol, it.payload.clone()));
-        acks.chain(snapshots).chain(replay).collect()
+        let replay = latest.filter(|it| symbols.contains(&it.symbol)).map(|it| (it.symbol, it.payload.clone()));
+        acks.chain(captured).chain(snapshots).chain(replay).collect()
     }
 
     /// A heartbeat, and the time until the next in milliseconds.
@@ -238,4 +310,25 @@ impl Server {
             }
         }
     }
+}
+
+/// Replaces the last three digits of a payload with digits of the socket's number.
+fn with_changed_digits(payload: &str, socket: u64) -> Bytes {
+    let mut bytes = payload.as_bytes().to_vec();
+    for (digit, place) in bytes.iter_mut().rev().filter(|byte| byte.is_ascii_digit()).zip([10, 100, 1_000]) {
+        *digit = b'0' + (socket / place % 10) as u8;
+    }
+    bytes.into()
+}
+
+/// Reads the time at which a message was published. Heartbeats have none.
+pub(crate) fn published_ms(payload: &[u8]) -> Option<u64> {
+    str::from_utf8(payload)
+        .ok()
+        .filter(|text| !text.contains("heartbeat"))?
+        .rsplit_once(r#""at":"#)?
+        .1
+        .strip_suffix('}')?
+        .parse()
+        .ok()
 }

@@ -58,7 +58,7 @@ impl Rig {
         self.outputs.extend(self.writer.learn(fact, self.now()));
     }
 
-    /// The server has acknowledged the subscription, which therefore takes effect within 500 ms.
+    /// The server has acknowledged the subscription, which takes effect within 4 s all the same.
     fn subscribed(&mut self, subscription: u64) {
         let mark = Mark::Subscribed { at_ms: self.at_ms, confirmation: Confirmation::Acknowledged };
         self.learn(Fact::Marked { stream: defaults::STREAM, subscription, mark });
@@ -300,7 +300,7 @@ fn the_gap_ends_when_the_subscription_takes_effect() {
     rig.takes_over();
     rig.at(3_100).opened_complete_through(2_000, 2_000);
     rig.delivers(SUBSCRIPTION);
-    assert_eq!(rig.gaps(), [(2_000, 3_500)]);
+    assert_eq!(rig.gaps(), [(2_000, 7_000)]);
 }
 
 #[test]
@@ -311,17 +311,17 @@ fn a_first_message_does_not_end_the_gap_because_it_may_be_a_welcome() {
     rig.at(3_100).opened_complete_through(2_000, 2_000);
     rig.at(8_500).subscribed(SUBSCRIPTION);
     rig.at(9_000).delivers(SUBSCRIPTION);
-    assert_eq!(rig.gaps(), [(2_000, 3_100), (3_100, 9_000)]);
+    assert_eq!(rig.gaps(), [(2_000, 3_100), (3_100, 12_500)]);
 }
 
 #[test]
 fn an_overlap_without_a_match_is_part_of_the_gap() {
     let mut rig = Rig::with_marks();
     rig.subscribed(SUBSCRIPTION);
-    rig.at(1_900).frame(SUBSCRIPTION);
+    rig.at(5_900).frame(SUBSCRIPTION);
     rig.takes_over();
-    rig.at(3_100).opened_complete_through(1_800, 2_000);
-    assert_eq!(rig.gaps(), [(1_800, 2_500)]);
+    rig.at(7_100).opened_complete_through(5_800, 6_000);
+    assert_eq!(rig.gaps(), [(5_800, 6_500)]);
 }
 
 #[test]
@@ -332,7 +332,7 @@ fn the_gap_continues_while_no_subscription_has_taken_effect() {
     assert_eq!(rig.gaps(), [(2_000, 3_000)], "known at once");
     rig.at(7_500).subscribed(SUBSCRIPTION);
     rig.at(8_000).delivers(SUBSCRIPTION);
-    assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 8_000)]);
+    assert_eq!(rig.gaps(), [(2_000, 3_000), (3_000, 11_500)]);
 }
 
 #[test]
@@ -371,7 +371,7 @@ fn a_subscription_that_was_down_before_the_owner_died_ends_the_gap_when_it_is_ba
     rig.at(7_000).connected(8);
     rig.at(7_500).subscribed(8);
     rig.at(8_000).delivers(8);
-    assert_eq!(rig.gaps(), [(2_400, 3_000), (3_000, 8_000)]);
+    assert_eq!(rig.gaps(), [(2_400, 3_000), (3_000, 11_500)]);
 }
 
 #[test]

@@ -19,6 +19,8 @@ pub(super) struct SequenceChannel {
     /// Its receive time, in Unix ms.
     read_ms: u64,
     below: Option<LowerRun>,
+    /// The next number of this node's connection, if its numbers have only risen since it had the highest one.
+    pub(super) own_next: Option<u64>,
 }
 
 /// Consecutive numbers below the highest: the server is resending old messages, or has restarted its sequence.
@@ -48,7 +50,7 @@ impl SequenceChannel {
     /// Starts a channel at this message. Nothing is known about earlier ones.
     pub(super) fn new(name: Arc<str>, range: SequenceRange, read_ms: u64, now_ms: u64) -> Self {
         let next = range.to.saturating_add(1);
-        Self { name, waiting: BTreeMap::new(), next, advanced_ms: now_ms, read_ms, below: None }
+        Self { name, waiting: BTreeMap::new(), next, advanced_ms: now_ms, read_ms, below: None, own_next: None }
     }
 
     pub(super) fn is_early(&self, range: SequenceRange) -> bool {
@@ -59,6 +61,15 @@ impl SequenceChannel {
     pub(super) fn next_in_turn(&mut self) -> Option<(SequenceRange, Frame<Payload>)> {
         let first = self.waiting.first_entry().filter(|first| first.key().0 <= self.next)?;
         Some(first.remove())
+    }
+
+    /// Notes a message of this node's connection, and returns whether its numbers go on rising. If they are below the highest,
+    /// the connection then lags behind the other one, and the sequence has not restarted.
+    pub(super) fn own_rises(&mut self, range: SequenceRange) -> bool {
+        let next = range.to.saturating_add(1);
+        let rises = self.own_next.is_some_and(|own_next| range.from >= own_next);
+        self.own_next = (rises || next >= self.next).then_some(next);
+        rises
     }
 
     /// Records a message. The sequence counts as restarted once lower numbers have risen for `restart_after_ms` while the

@@ -17,6 +17,7 @@ impl SequenceOrder {
     /// Notes the number of a frame that is retained and not merged.
     pub(crate) fn observe(&mut self, payload: &Payload, now_ms: u64) {
         if let Some(range) = self.numbered.range(&payload.bytes) {
+            self.unnumbered.numbered();
             self.note(range, payload, now_ms, true);
         }
     }

@@ -46,13 +46,18 @@ impl UnnumberedWatch {
         self.has_seen_oversize = self.has_seen_oversize || is_oversize(payload, pointer);
     }
 
+    /// Returns whether the latest messages lack a number that they should have.
+    pub(super) fn is_lasting(&self, now_ms: u64) -> bool {
+        let is_usual = self.has_seen_number && !self.has_seen_oversize;
+        let messages_min = if is_usual { LATER_MESSAGES_MIN } else { FIRST_MESSAGES_MIN };
+        self.messages >= messages_min && now_ms.saturating_sub(self.since_ms) >= UNNUMBERED_MS_MIN
+    }
+
     pub(super) fn due_report(&mut self, now_ms: u64) -> Option<Unnumbered> {
-        let messages_min = if self.has_seen_number { LATER_MESSAGES_MIN } else { FIRST_MESSAGES_MIN };
-        let is_lasting = self.messages >= messages_min && now_ms.saturating_sub(self.since_ms) >= UNNUMBERED_MS_MIN;
         let due = match self.reported {
             Some(Unnumbered::TooLarge) => return None,
             _ if self.has_seen_oversize => Unnumbered::TooLarge,
-            None if is_lasting => Unnumbered::NotFound { messages: self.messages },
+            None if self.is_lasting(now_ms) => Unnumbered::NotFound { messages: self.messages },
             _ => return None,
         };
         self.reported = Some(due);
