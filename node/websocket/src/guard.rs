@@ -73,6 +73,10 @@ impl<S> FloodGuard<S> {
         self.scan.closed()
     }
 
+    pub(super) fn is_between_messages(&self) -> bool {
+        self.scan.is_between_messages()
+    }
+
     /// See [`FrameScanner::take_deflated`].
     pub(super) fn take_deflated(&mut self) -> Option<FrameKind> {
         self.scan.take_deflated()

@@ -1,7 +1,7 @@
 //! Runs a connection's [`MarkSource`] on the clock of its writer, and chooses the kind of a requested ping. Pure: time
 //! is an argument. `protocol` owns it.
 
-use std::time::Duration;
+use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -17,6 +17,8 @@ pub(super) enum PingKind {
 /// The pings and marks of one connection.
 pub(super) struct Marking {
     source: MarkSource,
+    /// The marks of `source` that hold for everything that has been read.
+    proven: VecDeque<Mark>,
     /// The start of the clock that marks use.
     origin: Instant,
     has_websocket_pings: bool,
@@ -28,6 +30,7 @@ impl Marking {
     pub(super) fn new(feed: &FeedSpec, origin: Instant) -> Self {
         Self {
             source: MarkSource::default(),
+            proven: VecDeque::new(),
             origin,
             has_websocket_pings: feed.ping_interval_ms > 0,
             has_text_pings: feed.keep_alive.ping.is_some() && feed.keep_alive.pong.is_some(),
@@ -37,6 +40,9 @@ impl Marking {
     /// Notes that every subscription message has been flushed, and acknowledged where that is required.
     pub(super) fn requests_sent(&mut self, confirmation: Confirmation, now: Instant) {
         self.source.requests_sent(confirmation, self.rounded_up_ms(now));
+        if !self.has_text_pings {
+            self.source.expect_answer(self.rounded_up_ms(now));
+        }
     }
 
     pub(super) fn request_ping(&mut self) {
@@ -73,6 +79,7 @@ impl Marking {
 
     pub(super) fn text_ping_sent(&mut self, now: Instant) {
         self.source.text_ping_sent(self.rounded_down_ms(now));
+        self.source.expect_answer(self.rounded_up_ms(now));
     }
 
     pub(super) fn text_pong_received(&mut self, now: Instant) {
@@ -83,16 +90,21 @@ impl Marking {
         self.source.data_received(self.rounded_down_ms(now));
     }
 
-    pub(super) fn socket_emptied(&mut self) {
+    /// Notes that the socket has nothing more to read. A pong may overtake messages that the server has queued, even in the
+    /// middle of one (RFC 6455, section 5.4). So its marks hold only once the socket is empty between two messages.
+    pub(super) fn socket_emptied(&mut self, is_between_messages: bool) {
         self.source.socket_emptied();
+        if is_between_messages {
+            self.proven.extend(std::iter::from_fn(|| self.source.next_mark()));
+        }
     }
 
     pub(super) fn has_mark(&self) -> bool {
-        self.source.has_mark()
+        !self.proven.is_empty()
     }
 
     pub(super) fn next_mark(&mut self) -> Option<Mark> {
-        self.source.next_mark()
+        self.proven.pop_front()
     }
 
     /// Used for times that become `Alive` marks, which must not be late.

@@ -1,7 +1,13 @@
 //! The outputs of a session: events for the writer, the status, and log lines. `session` and `connection` report
 //! through it; it makes no decisions.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use tokio::{
     sync::{Notify, watch},
@@ -118,6 +124,8 @@ pub(super) struct SessionOutput {
     pub(super) stop: CancellationToken,
     /// Notified when the writer wants a mark from the open connection.
     pub(super) ping_requests: Arc<Notify>,
+    /// The time of the last `Alive` mark that was sent to the writer.
+    pub(super) alive_ms: AtomicU64,
     /// The redacted URL, for the log.
     pub(super) url: String,
     /// The cursor of the last message that was sent to the writer.
@@ -142,7 +150,11 @@ impl SessionOutput {
     pub(super) async fn send_mark(&self, subscription: u64, mark: Mark) -> bool {
         let EventSender::WithMarks { events, .. } = &self.events else { return true };
         let weight = Weight { items: 1, bytes: size_of::<SessionEvent>() };
-        self.enqueue(events, SessionEvent::Marked { subscription, mark }, weight).await
+        let is_sent = self.enqueue(events, SessionEvent::Marked { subscription, mark }, weight).await;
+        if let Mark::Alive { at_ms } = mark {
+            self.alive_ms.store(at_ms, Ordering::Relaxed);
+        }
+        is_sent
     }
 
     async fn enqueue<T>(&self, events: &Sender<T>, event: T, weight: Weight) -> bool {

@@ -16,8 +16,11 @@ const STANDBY_WAIT_MAX: Duration = Duration::from_secs(6);
 const OWNER_WAIT_MAX: Duration = Duration::from_secs(8);
 /// How long both connections are read. The messages that both deliver let the merge align the new one.
 pub(super) const OVERLAP: Duration = Duration::from_secs(1);
-/// The overlap ends early when the new connection has received this much.
+/// The longest overlap if no other subscription carries the stream; see [`needs_handover`].
+pub(super) const HANDOVER_MAX: Duration = Duration::from_secs(9);
+/// The overlap ends early when the new connection has received this much. The merge compares no more.
 pub(super) const OVERLAP_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(super) const OVERLAP_FRAMES_MAX: usize = 7_000;
 /// A connection is not renewed before it has this age.
 pub(super) const AGE_MIN: Duration = Duration::from_secs(2);
 /// The delay after a failed attempt, while the old connection is still open.
@@ -40,6 +43,11 @@ pub(super) fn is_carried_by_other(report: &WriterReport) -> bool {
     }
 }
 
+/// Returns whether the old connection must stay until the new one has taken effect, because nothing else covers that time.
+pub(super) fn needs_handover(report: &WriterReport) -> bool {
+    report.role == Role::Owner && !is_carried_by_other(report)
+}
+
 /// Waits until [`is_carried_by_other`] holds. Without a report it never does.
 pub(super) async fn wait_until_carried(report: Option<Reports>) {
     let is_carried = match report {
@@ -51,10 +59,14 @@ pub(super) async fn wait_until_carried(report: Option<Reports>) {
     }
 }
 
-/// Waits until the standby has a new subscription that can carry the stream. A standby, or an owner without one, does not wait.
+/// Waits until the standby has a new subscription that can carry the stream. A standby, or an owner whose standby is
+/// absent or not connected to the feed, does not wait.
 pub(super) async fn wait_for_turn(report: Option<Reports>, announced_at: Instant) {
     let Some(mut report) = report.filter(|report| goes_second(&report.borrow())) else { return };
     let old_standby_subscription = report.borrow().tally.standby_subscription();
+    if old_standby_subscription.is_none() {
+        return;
+    }
     let is_renewed = |report: &Arc<WriterReport>| report.tally.standby_subscription() != old_standby_subscription;
     let _ = timeout_at(announced_at + STANDBY_WAIT_MAX, report.wait_for(is_renewed)).await;
     // Without redundancy, the overlap still protects the stream.
@@ -97,6 +109,15 @@ mod tests {
         let start = Instant::now();
         wait_for_turn(Some(report), start).await;
         assert_eq!(start.elapsed(), STANDBY_WAIT_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_owner_does_not_wait_for_a_standby_that_the_server_keeps_out() {
+        let kept_out = WriterReport { role: Role::Owner, standby: Some(2), ..WriterReport::default() };
+        let (_reports, report) = watch::channel(Arc::new(kept_out));
+        let start = Instant::now();
+        wait_for_turn(Some(report), start).await;
+        assert_eq!(start.elapsed(), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]

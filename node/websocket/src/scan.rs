@@ -27,6 +27,8 @@ pub(super) struct FrameScanner {
     payload_left: u64,
     /// The current message, fragmented or not, has at least one byte of content.
     has_content: bool,
+    /// The last data frame was not the final one of its message.
+    is_fragmented: bool,
     /// Number of frames started since the last complete non-empty message.
     frames: u64,
     close: Option<Vec<u8>>,
@@ -84,6 +86,9 @@ impl FrameScanner {
             self.header_bytes = 0;
             let is_final = self.header[0] & 0x80 != 0;
             let opcode = self.header[0] & 0x0f;
+            if opcode <= BINARY {
+                self.is_fragmented = !is_final;
+            }
             if is_final && opcode <= BINARY && std::mem::take(&mut self.has_content) {
                 complete_at = Some(at);
                 self.frames = 0;
@@ -95,6 +100,11 @@ impl FrameScanner {
     /// Returns the number of frames started since the last complete non-empty message.
     pub(super) fn frames(&self) -> u64 {
         self.frames
+    }
+
+    /// Returns whether no frame and no message is unfinished.
+    pub(super) fn is_between_messages(&self) -> bool {
+        self.header_bytes == 0 && !self.is_fragmented
     }
 
     /// Resets the frame count.

@@ -181,6 +181,7 @@ impl Session {
             shown: watch::Sender::default(),
             stop,
             ping_requests,
+            alive_ms: 0.into(),
             url,
             cursor: watch::Sender::new(None),
             cursor_setback: watch::Sender::new(0),

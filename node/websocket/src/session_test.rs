@@ -106,7 +106,7 @@ impl Client {
                 SessionEvent::Feed(FeedEvent::Closed { .. }) => seen.push(Seen::Closed),
                 SessionEvent::Marked { subscription, mark } => {
                     assert_eq!(subscription, self.subscription);
-                    seen.push(self.note(mark));
+                    seen.extend((!matches!(mark, Mark::AnswersPings(_))).then(|| self.note(mark)));
                 }
                 other => panic!("unexpected {other:?}"),
             }
@@ -192,7 +192,7 @@ impl Server {
 const SINGLE: Seen = Seen::Subscribed(Confirmation::SingleRequest);
 
 #[tokio::test]
-async fn marks_stand_between_the_frames_around_their_pong_and_bear_the_time_of_the_ping() {
+async fn marks_follow_the_frames_that_are_readable_with_their_pong_and_bear_the_time_of_the_ping() {
     with_session(&[], async |client| {
         let mut server = client.accept().await;
         let number = server.expect(PING).await;
@@ -200,8 +200,8 @@ async fn marks_stand_between_the_frames_around_their_pong_and_bear_the_time_of_t
         sleep(Duration::from_millis(20)).await;
         let answered_ms = client.now_ms();
         server.send(&[(TEXT, "a"), (TEXT, "b"), (PONG, &number), (TEXT, "c")]).await;
-        let seen = client.until(frame("c")).await;
-        assert_eq!(seen, [Seen::Opened, frame("a"), frame("b"), SINGLE, Seen::Alive, frame("c")]);
+        let seen = client.until(Seen::Alive).await;
+        assert_eq!(seen, [Seen::Opened, frame("a"), frame("b"), frame("c"), SINGLE, Seen::Alive]);
         assert!((5_000..=pinged_by_ms).contains(&client.alive_ms) && client.subscribed_ms > answered_ms);
 
         let requested_ms = client.now_ms();
@@ -209,10 +209,32 @@ async fn marks_stand_between_the_frames_around_their_pong_and_bear_the_time_of_t
         let next_number = server.expect(PING).await;
         // An old pong and one that nobody asked for prove nothing.
         server.send(&[(PONG, &number), (PONG, ""), (TEXT, "d"), (PONG, &next_number), (TEXT, "e")]).await;
-        assert_eq!(client.until(frame("e")).await, [frame("d"), Seen::Alive, frame("e")]);
+        assert_eq!(client.until(Seen::Alive).await, [frame("d"), frame("e"), Seen::Alive]);
         assert!(client.alive_ms >= requested_ms);
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_pong_within_a_message_gives_no_mark_before_that_message() {
+    const FIRST_FRAGMENT: u8 = 0x01;
+    const LAST_FRAGMENT: u8 = 0x80;
+    for is_completed in [true, false] {
+        with_session(&[], async |client| {
+            let mut server = client.accept().await;
+            let number = server.expect(PING).await;
+            server.send(&[(TEXT, "a"), (FIRST_FRAGMENT, "b"), (PONG, &number)]).await;
+            assert_eq!(client.until(frame("a")).await, [Seen::Opened, frame("a")]);
+            if is_completed {
+                server.send(&[(LAST_FRAGMENT, "c")]).await;
+                assert_eq!(client.until(Seen::Alive).await, [frame("bc"), SINGLE, Seen::Alive]);
+            } else {
+                server.0.shutdown().await.unwrap();
+                assert_eq!(client.until(Seen::Closed).await, [Seen::Closed]);
+            }
+        })
+        .await;
+    }
 }
 
 #[tokio::test]
@@ -240,8 +262,8 @@ async fn the_marks_of_a_renewal_wait_with_the_frames_of_the_overlap() {
         let number = new.expect(PING).await;
         new.send(&[(TEXT, "a"), (PONG, &number), (TEXT, "b")]).await;
         let carried_over = Seen::Subscribed(Confirmation::SeveralRequests);
-        let expected = [Seen::Closed, Seen::Opened, frame("a"), carried_over, Seen::Alive, frame("b")];
-        assert_eq!(client.until(frame("b")).await, expected);
+        let expected = [Seen::Closed, Seen::Opened, frame("a"), frame("b"), carried_over, Seen::Alive];
+        assert_eq!(client.until(Seen::Alive).await, expected);
     })
     .await;
 }
@@ -292,6 +314,7 @@ async fn a_half_open_connection_is_not_alive_and_late_data_proves_nothing() {
     with_session(&[], async |client| {
         let mut server = client.accept().await;
         server.answer_ping().await;
+        client.until(Seen::Alive).await;
         server.send(&[(TEXT, "a")]).await;
         client.until(frame("a")).await;
         client
@@ -347,7 +370,7 @@ async fn the_text_ping_is_used_if_websocket_pings_are_off_or_ignored() {
                 })
                 .await;
             server.send(&[(TEXT, "a"), (TEXT, "pong"), (TEXT, "b")]).await;
-            assert_eq!(client.until(frame("b")).await, [Seen::Opened, frame("a"), SINGLE, Seen::Alive, frame("b")]);
+            assert_eq!(client.until(Seen::Alive).await, [Seen::Opened, frame("a"), frame("b"), SINGLE, Seen::Alive]);
         })
         .await;
     }
@@ -397,12 +420,11 @@ async fn a_mark_follows_the_message_that_was_incomplete_when_its_pong_arrived() 
     with_session(&[("twinfeed.split.delimiter", ";")], async |client| {
         let mut server = client.accept().await;
         let number = server.expect(PING).await;
-        server.send(&[(TEXT, "one;tw"), (PONG, &number), (TEXT, "o;thr")]).await;
+        server.send(&[(TEXT, "one;tw"), (PONG, &number)]).await;
+        assert_eq!(client.until(frame("one")).await, [Seen::Opened, frame("one")]);
+        server.send(&[(TEXT, "o;thr")]).await;
         let subscribed = Seen::Subscribed(Confirmation::SingleRequest);
-        assert_eq!(
-            client.until(Seen::Alive).await,
-            [Seen::Opened, frame("one"), frame("two"), subscribed, Seen::Alive]
-        );
+        assert_eq!(client.until(Seen::Alive).await, [frame("two"), subscribed, Seen::Alive]);
     })
     .await;
 }

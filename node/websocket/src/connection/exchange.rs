@@ -44,8 +44,7 @@ impl Connection<'_> {
     }
 
     /// Collects the frames that are readable now, without waiting for more once it has any. Control frames and
-    /// keep-alives also count towards the batch limit, so that a flood of them cannot starve the timers. A mark ends the
-    /// batch, so that it keeps its place among the frames.
+    /// keep-alives also count towards the batch limit, so that a flood of them cannot starve the timers.
     ///
     /// Cancel safe: collected frames stay in `self.intake.frames`.
     fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<Option<Error>> {
@@ -68,8 +67,7 @@ impl Connection<'_> {
             if position == 0 {
                 self.protocol.marking.data_received(Instant::now());
             }
-            let is_full = batch.bytes >= BATCH_BYTES_MAX || self.intake.frames.len() >= BATCH_FRAMES_MAX;
-            if is_full || self.protocol.marking.has_mark() {
+            if batch.bytes >= BATCH_BYTES_MAX || self.intake.frames.len() >= BATCH_FRAMES_MAX {
                 break;
             }
         }
@@ -79,10 +77,10 @@ impl Connection<'_> {
     fn nothing_readable(&mut self, batch: &Batch) -> Poll<Option<Error>> {
         // The runtime also suspends a read when the task has had its turn.
         if coop::has_budget_remaining() {
-            self.protocol.marking.socket_emptied();
+            self.protocol.marking.socket_emptied(self.socket.get_ref().is_between_messages());
         }
         // Return after non-data too: an acknowledgement may unblock the next subscription message.
-        if batch.received_at_ns != 0 || !self.intake.frames.is_empty() {
+        if batch.received_at_ns != 0 || !self.intake.frames.is_empty() || self.protocol.marking.has_mark() {
             return Poll::Ready(None);
         }
         match self.write_failed.take() {

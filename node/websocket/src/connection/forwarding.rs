@@ -1,18 +1,21 @@
 //! Passes a connection's frames and marks to the writer's inbox, in the order in which they were read. While the
 //! connection overlaps with its predecessor, it sets them aside.
 
-use std::mem;
+use std::{mem, sync::atomic::Ordering, time::Duration};
 
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 use twinfeed_model::frame::Frame;
-use twinfeed_writer::marks::Mark;
+use twinfeed_writer::marks::{HANDOVER_MS, Mark};
 
 use super::{Connection, ConnectionEnd};
 use crate::{
     outlet::BATCH_FRAMES_MAX,
-    renewal::{OVERLAP, OVERLAP_BYTES_MAX},
+    renewal::{HANDOVER_MAX, OVERLAP, OVERLAP_BYTES_MAX, OVERLAP_FRAMES_MAX, needs_handover},
 };
+
+/// Interval at which a successor checks whether the handover is complete.
+const HANDOVER_CHECK: Duration = Duration::from_millis(50);
 
 /// The frames of a connection that is about to replace another one.
 #[derive(Default)]
@@ -22,16 +25,48 @@ pub(super) struct Overlap {
     ends_at: Option<Instant>,
 }
 
+impl Overlap {
+    fn is_full(&self) -> bool {
+        self.bytes >= OVERLAP_BYTES_MAX || self.frames.len() >= OVERLAP_FRAMES_MAX
+    }
+}
+
 impl Connection<'_> {
     /// Subscribes and reads for the time of the overlap, or until the predecessor has ended, without forwarding anything.
     pub(crate) async fn overlap(&mut self, predecessor_ended: &CancellationToken) -> Result<(), ConnectionEnd> {
         self.overlap = Some(Overlap::default());
         let (_keeps_open, mut never) = watch::channel(String::new());
-        let end = self.read(&mut never, predecessor_ended).await;
+        let mut end = self.read(&mut never, predecessor_ended).await;
+        let deadline = Instant::now() + HANDOVER_MAX - OVERLAP;
+        while end.is_none() && !predecessor_ended.is_cancelled() && Instant::now() < deadline && self.awaits_handover()
+        {
+            let Some(overlap) = self.overlap.as_mut().filter(|overlap| !overlap.is_full()) else { break };
+            overlap.ends_at = Some(Instant::now() + HANDOVER_CHECK);
+            end = self.read(&mut never, predecessor_ended).await;
+        }
         let mut frames = self.overlap.take().unwrap_or_default().frames;
         frames.append(&mut self.intake.frames);
         self.intake.frames = frames;
         end.map_or(Ok(()), Err)
+    }
+
+    /// Returns whether the predecessor has yet to prove that it was alive when this connection took effect, and has it send
+    /// the ping for that. A feed that distributes its messages cannot wait, because they need their answers.
+    fn awaits_handover(&self) -> bool {
+        let is_alone = self.context.report.as_ref().is_some_and(|report| needs_handover(&report.borrow()));
+        if !is_alone || self.outlet.mark_origin().is_none() || self.spec.rules.messages.is_distributed {
+            return false;
+        }
+        let due_ms = self.marks.iter().find_map(|(_, mark)| match mark {
+            Mark::Subscribed { at_ms, .. } => Some(at_ms + HANDOVER_MS),
+            _ => None,
+        });
+        let Some(due_ms) = due_ms else { return true };
+        let is_proven = self.outlet.alive_ms.load(Ordering::Relaxed) >= due_ms;
+        if !is_proven && self.protocol.marking.rounded_up_ms(Instant::now()) > due_ms {
+            self.outlet.ping_requests.notify_one();
+        }
+        !is_proven
     }
 
     /// Sets the frames of an overlap aside, and returns when it ends.
@@ -45,7 +80,7 @@ impl Connection<'_> {
             self.idle_since = now;
         }
         overlap.ends_at = overlap.ends_at.or(self.is_subscribed.then_some(now + OVERLAP));
-        if overlap.bytes >= OVERLAP_BYTES_MAX { Some(now) } else { overlap.ends_at }
+        if overlap.is_full() { Some(now) } else { overlap.ends_at }
     }
 
     /// Places new marks after the frames that have been read. The marks of a connection that is neither known to the
