@@ -485,7 +485,7 @@ fn pure_crates_do_not_depend_on_a_runtime() {
 }
 
 #[test]
-fn unsafe_code_is_limited_to_three_calls() {
+fn unsafe_code_is_limited_to_four_blocks() {
     let sources = workspace();
     let product = sources.iter().filter(|source| !source.path.contains("/tests/"));
     let blocks = product.flat_map(|source| vec![source.path.as_str(); source.code().matches("unsafe {").count()]);
@@ -494,6 +494,7 @@ fn unsafe_code_is_limited_to_three_calls() {
     assert_eq!(
         found,
         [
+            "node/kafka/src/kafka/headers.rs",
             "node/kafka/src/kafka/producer/steps.rs",
             "node/kafka/src/kafka/tokens.rs",
             "node/websocket/src/moderation.rs"

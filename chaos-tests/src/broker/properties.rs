@@ -85,6 +85,8 @@ impl Properties<'_> {
              broker.session.timeout.ms={session_ms}\n\
              broker.heartbeat.interval.ms=400\n\
              replica.fetch.backoff.ms=50\n\
+             broker.rack=rack{position}\n\
+             replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector\n\
              log.cleaner.enable=false\n{rights}",
             id = position + 1,
             voters = voters.join(","),

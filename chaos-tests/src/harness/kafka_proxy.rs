@@ -397,8 +397,9 @@ fn without_brokers(frame: &[u8]) -> Option<Vec<u8>> {
     // The list follows size, correlation id, empty tagged fields and throttle time. Lengths are encoded plus one.
     const LIST: usize = 13;
     let [2, _, _, _, _, host, rest @ ..] = frame.get(LIST..)? else { return None };
-    // Skip the host name, the port, the null rack and the empty tagged fields.
-    let rest = rest.get(usize::from(*host).checked_sub(1)? + 6..)?;
+    // Skip the host name and the port, and then the rack and the empty tagged fields.
+    let [rack, rest @ ..] = rest.get(usize::from(*host).checked_sub(1)? + 4..)? else { return None };
+    let rest = rest.get(usize::from(*rack).saturating_sub(1) + 1..)?;
     let size = i32::try_from(LIST - 4 + 1 + rest.len()).ok()?;
     Some([&size.to_be_bytes(), &frame[4..LIST], &[1], rest].concat())
 }

@@ -178,7 +178,7 @@ impl WriterActor {
                 Some((tails, found)) = self.lookups.next() => {
                     self.tails = tails.map(|tails| (tails, Instant::now()));
                     self.stream_table.looked_up(&found.lookups);
-                    self.topics_complete_through(found.complete_through);
+                    self.learn_all(found.facts);
                     self.step(Input::Found(found.lookups));
                     self.note(found.notices);
                     self.start_lookup();
@@ -418,7 +418,7 @@ impl WriterActor {
             self.producer = Some(opened.producer);
             self.tails = Some((opened.tails, Instant::now()));
             self.stream_table.looked_up(&opened.lookups);
-            self.topics_complete_through(opened.complete_through);
+            self.learn_all(opened.facts);
             notices = opened.notices;
             opened.lookups
         });

@@ -63,7 +63,7 @@ async fn read(
     let tails = kafka::TailReader::warm(kafka, std::slice::from_ref(&target))?;
     let mut records = if rewinds { MANY_RECORDS } else { FEW_RECORDS };
     loop {
-        let read = tails.read_last_until_found(target.clone(), records).await?;
+        let read = tails.search_last(target.clone(), records).await?;
         let mut cursors = read.cursors;
         let found = read.tail.records.len();
         if cursors.is_empty() && found >= records && records < MANY_RECORDS {

@@ -35,7 +35,7 @@ use twinfeed_writer::{InitPlan, KafkaNotice, ProducerInitError, TopicLookups};
 use super::{
     failure,
     options::WriterOptions,
-    tails::{self, CompleteThrough, LookupRequest, LookupResult, SharedTailReader},
+    tails::{self, LookupRequest, LookupResult, SharedTailReader},
 };
 
 /// The assignment could not be confirmed. The text includes the cause and the remedy.
@@ -55,7 +55,7 @@ pub(super) struct ReadyProducer {
     pub(super) producer: kafka::FencedProducer,
     pub(super) tails: SharedTailReader,
     pub(super) lookups: TopicLookups,
-    pub(super) complete_through: CompleteThrough,
+    pub(super) facts: Vec<twinfeed_writer::Fact>,
     pub(super) notices: Vec<KafkaNotice>,
 }
 
@@ -195,7 +195,7 @@ async fn sequence(
     faults::pass(Point::OpeningAfterCheck).await;
     let confirmed = Instant::now();
     let step = span.step("tails");
-    let LookupResult { lookups, is_outrun, complete_through, notices } = tails.look_up(prepared).await;
+    let LookupResult { lookups, is_outrun, facts, notices } = tails.look_up(prepared).await;
     step.end(lookups.streams.iter().any(|(_, found)| found.is_err()).then_some("kafka"));
     if is_outrun {
         require_owner(confirm().await, plan.epoch)?;
@@ -205,7 +205,7 @@ async fn sequence(
         writer = %options.id, epoch = %plan.epoch, streams = lookups.streams.len(), fence = ?fenced - began,
         confirm = ?confirmed - fenced, tails = ?confirmed.elapsed(), "writer.opened"
     );
-    Ok(ReadyProducer { producer, tails, lookups, complete_through, notices })
+    Ok(ReadyProducer { producer, tails, lookups, facts, notices })
 }
 
 /// Fails unless the assignment was confirmed. On an error the caller drops its producer.

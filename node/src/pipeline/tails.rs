@@ -11,7 +11,7 @@ use twinfeed_runtime::{
     faults::{self, Bug},
 };
 use twinfeed_writer::{
-    KafkaNotice, LookupPlan, Offsets, Remedy, StreamId, StreamTopicState, TailFrom, TopicLookups, WriterFailure,
+    Fact, KafkaNotice, LookupPlan, Offsets, Remedy, StreamTopicState, TailFrom, TopicLookups, WriterFailure,
 };
 
 use super::{dated_topics::DatedTopics, failure, topic_change};
@@ -64,23 +64,21 @@ impl LookupRequest {
     }
 }
 
-/// The streams whose records say how far they are complete, with the highest such time in Unix milliseconds.
-pub(super) type CompleteThrough = Vec<(StreamId, u64)>;
-
 /// The result of a topic lookup.
 pub(super) struct LookupResult {
     pub(super) lookups: TopicLookups,
     /// A topic holds records of an epoch that this node has not begun: another node has taken the stream over since, or
     /// the cluster has lost track of that epoch.
     pub(super) is_outrun: bool,
-    pub(super) complete_through: CompleteThrough,
+    /// What the headers of the records say. The writer must learn it before `lookups`.
+    pub(super) facts: Vec<Fact>,
     pub(super) notices: Vec<KafkaNotice>,
 }
 
 impl LookupResult {
     /// Returns the result of a lookup that has read nothing.
     pub(super) fn unread(lookups: TopicLookups) -> Self {
-        Self { lookups, is_outrun: false, complete_through: Vec::new(), notices: Vec::new() }
+        Self { lookups, is_outrun: false, facts: Vec::new(), notices: Vec::new() }
     }
 }
 
@@ -118,12 +116,17 @@ impl SharedTailReader {
         self.read(&streams, &mut found).await;
         self.bound_gaps(&streams, &mut found).await;
         let mut notices = Vec::new();
-        let mut complete_through = CompleteThrough::new();
+        let mut facts = Vec::new();
         for (request, read) in
             streams.iter().zip(&found).filter_map(|(request, read)| Some((request, read.as_ref().ok()?)))
         {
+            let stream = request.plan.stream;
             if read.complete_through_ms > 0 {
-                complete_through.push((request.plan.stream, read.complete_through_ms));
+                facts.push(Fact::TopicCompleteThrough { stream, at_ms: read.complete_through_ms });
+            }
+            if request.has_cursor {
+                let records = read.after_hole.iter().map(|&(epoch, sequence)| RecordId { epoch, sequence });
+                facts.push(Fact::RecordsAfterHole { stream, records: records.collect() });
             }
             request.coverage.are_committed(read.tail.records.iter().map(|it| (it.partition, it.epoch, it.sequence)));
             notices.extend(self.losses(request, &read.offsets).await);
@@ -146,7 +149,7 @@ impl SharedTailReader {
             (request.plan.stream, found)
         });
         let lookups = TopicLookups { streams: results.collect() };
-        LookupResult { lookups, is_outrun, complete_through, notices }
+        LookupResult { lookups, is_outrun, facts, notices }
     }
 
     /// Returns a notice for each partition that ends before the offset to which the stream had committed.
@@ -179,16 +182,17 @@ impl SharedTailReader {
         let (last_of, last): (Vec<usize>, Vec<_>) = last.into_iter().unzip();
         let mut tails = Vec::new();
         if !from.is_empty() {
-            tails.extend(from_of.into_iter().zip(self.0.read_timed(from).await));
+            tails.extend(from_of.into_iter().zip(self.0.read_with_headers(from).await));
         }
         if !last.is_empty() {
-            tails.extend(last_of.into_iter().zip(self.0.read_last_timed(last, RECENT_RECORDS).await));
+            tails.extend(last_of.into_iter().zip(self.0.read_last_with_headers(last, RECENT_RECORDS).await));
         }
         for (position, tail) in tails {
             match tail {
-                Ok(kafka::TimedTail { tail, complete_through_ms, .. }) => {
+                Ok(kafka::StreamTail { tail, complete_through_ms, after_hole, .. }) => {
                     if let Ok(read) = &mut found[position] {
                         read.set_tail(tail);
+                        read.after_hole = after_hole;
                         read.complete_through_ms = complete_through_ms;
                     }
                 }
@@ -210,14 +214,14 @@ impl SharedTailReader {
         let mut last = Vec::new();
         if !new.is_empty() {
             // These have records only if the cluster's state was rolled back.
-            last.extend(self.0.read_last_at_end(targets(&new)).await);
+            last.extend(self.0.read_at_end(targets(&new)).await);
         }
         if !resumed.is_empty() {
-            last.extend(self.0.read_last_timed(targets(&resumed), 1).await);
+            last.extend(self.0.read_last_with_headers(targets(&resumed), 1).await);
         }
         for (position, last) in new.into_iter().chain(resumed).zip(last) {
             match last {
-                Ok(kafka::TimedTail { tail: last, complete_through_ms, .. }) => {
+                Ok(kafka::StreamTail { tail: last, complete_through_ms, .. }) => {
                     if let Ok(read) = &mut found[position] {
                         read.complete_through_ms = complete_through_ms;
                         read.received_at_ns = last.received_at_ns_max;
@@ -307,6 +311,7 @@ struct TailProgress {
     received_at_ns: u64,
     /// The highest "complete through" time among the records that were read, or 0.
     complete_through_ms: u64,
+    after_hole: BTreeSet<(u64, u64)>,
     epoch_max: Epoch,
 }
 
@@ -322,6 +327,7 @@ impl TailProgress {
             tail: kafka::Tail::default(),
             received_at_ns: 0,
             complete_through_ms: 0,
+            after_hole: BTreeSet::new(),
             epoch_max: Epoch(0),
         }
     }
@@ -444,8 +450,15 @@ mod tests {
         let tail = kafka::Tail::default();
         let received_at_ns = 0;
         let epoch_max = Epoch(0);
-        let mut read =
-            TailProgress { offsets, unknown: TailRange::Last, tail, received_at_ns, complete_through_ms: 0, epoch_max };
+        let mut read = TailProgress {
+            offsets,
+            unknown: TailRange::Last,
+            tail,
+            received_at_ns,
+            complete_through_ms: 0,
+            after_hole: BTreeSet::new(),
+            epoch_max,
+        };
         read.set_tail(kafka::Tail { epoch_max: 900, ..kafka::Tail::default() });
         let outruns = |epoch| {
             let stream = twinfeed_writer::StreamId(1);

@@ -80,6 +80,27 @@ async fn a_transaction_with_a_lost_marker_is_not_committed_by_the_next_owner() {
     assert_eq!(all.len(), 46, "the records without a marker are in the log, aborted");
 }
 
+/// A follower that is behind would report its own end as that of the partition. This one answers nothing at all.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in `./dev test full`"]
+async fn a_tail_is_read_from_the_leader_whatever_the_rack_of_the_node() {
+    let mut brokers = BrokerCluster::start(&BrokerClusterOptions::default()).expect("brokers");
+    let mut options = Options::new(ClusterId("test".to_owned()), brokers.bootstrap());
+    let target = Target::new("replicated", STREAM);
+    let creation = TopicCreation { create: true, partitions: 1, replication_factor: 3, properties: [].into() };
+    ensure_topic(&options, &target.topic, &creation).await.expect("a topic");
+    let (mut owner, _) = open(&options, &target).await.expect("an initialised producer");
+    owner.write(records(2, 1, 20)).await.expect("a write");
+    wait_and_read(brokers.bootstrap(), &target.topic);
+
+    let follower = (brokers.leader_of(&target.topic).expect("a leader") + 1) % 3;
+    options.properties.insert("client.rack".to_owned(), format!("rack{follower}"));
+    let reader = TailReader::warm(&options, &target).expect("a reader");
+    assert_eq!(reader.read(&[(0, 0)]).await.expect("a tail").records.len(), 20);
+    brokers.pause(follower).expect("pause");
+    assert_eq!(reader.read(&[(0, 0)]).await.expect("a tail from the leader").records.len(), 20);
+}
+
 /// Opens a producer and then reads the tail, as a takeover does.
 async fn open(options: &Options, target: &Target) -> Result<(FencedProducer, Tail), Error> {
     let owner = FencedProducer::warm(options, "writer", target)?.open().await?;

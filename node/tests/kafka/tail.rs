@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use rdkafka::{
     ClientConfig,
+    message::{Header, OwnedHeaders},
     producer::{BaseProducer, BaseRecord, Producer as _},
 };
 use twinfeed_chaos::broker::Broker;
@@ -82,6 +83,27 @@ async fn foreign_records_are_skipped_and_counted() {
     let tail = TailReader::warm(&options(), &target).expect("warm").read(&[(0, 0)]).await.expect("tail");
     assert_eq!((tail.records.len(), tail.foreign, tail.other_cluster), (1, 3, 2));
     assert_eq!(tail.epoch_max, 4, "another cluster's epochs are ignored");
+}
+
+#[tokio::test]
+async fn a_foreign_header_whose_name_is_not_utf8_stops_no_read() {
+    let target = new_topic("foreign-header").await;
+    let mut writer = open(&unique("writer"), &target).await;
+    writer.write(records(4, 1, 1)).await.expect("write");
+    let plain: BaseProducer =
+        ClientConfig::new().set("bootstrap.servers", Broker::shared().bootstrap()).create().expect("a producer");
+    #[allow(unsafe_code, invalid_from_utf8_unchecked, reason = "rdkafka takes a name only as a `str`")]
+    // SAFETY: rdkafka copies the bytes of the name without reading them as text.
+    let name = unsafe { str::from_utf8_unchecked(b"\xff\xfe") };
+    let headers = OwnedHeaders::new().insert(Header { key: name, value: Some("x") });
+    let record = BaseRecord::<(), str>::to(&target.topic).payload("not ours").partition(0).headers(headers);
+    plain.send(record).map_err(|(e, _)| e).expect("send");
+    plain.flush(Duration::from_secs(10)).expect("flush");
+    writer.write(records(4, 2, 1)).await.expect("write");
+
+    let reader = TailReader::warm(&options(), &target).expect("warm");
+    let tail = reader.read(&[(0, 0)]).await.expect("tail");
+    assert_eq!((tail.records.len(), tail.foreign), (2, 1));
 }
 
 /// Another connector's records in the topic are not ours, however similar, and do not count towards the tail limit.

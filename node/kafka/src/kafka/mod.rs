@@ -14,6 +14,7 @@ mod callbacks;
 mod connection;
 mod dry_run;
 mod error;
+mod headers;
 mod lookup_schedule;
 mod metadata;
 mod options;
@@ -21,6 +22,7 @@ mod overrides;
 mod partition;
 mod producer;
 mod properties;
+mod range;
 pub mod record;
 mod replicas;
 mod staleness;
@@ -35,6 +37,8 @@ pub use crate::records::{Conversion, ConversionConfig, DeadLetters, SequenceCove
 pub use connection::keep_openssl_at_exit;
 pub use dry_run::{default_value, dry_run};
 pub use error::{Error, Retry, WriteError};
+#[doc(hidden)]
+pub use headers::last_header;
 pub use metadata::{SharedTopicClients, TopicCreation};
 pub use options::Options;
 pub use overrides::{Overrides, overrides};
@@ -43,9 +47,10 @@ pub use producer::{
 };
 pub use properties::check_property;
 pub use record::OutRecord;
+#[doc(hidden)]
+pub use tail::StreamTail;
 pub use tail::{
-    HistoryScope, ScanRange, ScannedRecord, StreamLocation, Tail, TailReader, TailRecord, TimedTail, read_history,
-    scan_records,
+    HistoryScope, ScanRange, ScannedRecord, StreamLocation, Tail, TailReader, TailRecord, read_history, scan_records,
 };
 pub use tokens::{OAuthToken, TokenSource};
 pub use topic::{TopicInfo, check_keyless, ensure_any_topics, ensure_topics, existing_topics};

@@ -20,6 +20,8 @@ use super::{
     record::FRAMING_BYTES_MAX,
 };
 
+/// The property that lets a consumer fetch from a follower.
+pub(crate) const RACK: &str = "client.rack";
 /// Time after which the broker aborts an abandoned transaction. It bounds how long a dead writer without a successor
 /// blocks `read_committed` consumers; a takeover does not wait for it.
 const TRANSACTION_TIMEOUT_MS: u64 = 20_000;
@@ -183,9 +185,9 @@ impl Options {
     }
 
     /// Returns the configuration of a reader without group membership: `assign` needs a group name, but nothing here
-    /// joins or commits.
+    /// joins or commits. It has no rack, so that it reads from leaders; `range` says why.
     pub(crate) fn for_reader(&self) -> ClientConfig {
-        let mut config = self.connection().config(|key| !ALLOWED_FOR_PRODUCERS.contains(&key));
+        let mut config = self.connection().config(|key| !ALLOWED_FOR_PRODUCERS.contains(&key) && key != RACK);
         keep_reconnect_backoff(&mut config);
         let largest = self.client_bytes_max();
         // librdkafka needs space for a whole record plus protocol overhead.
@@ -293,9 +295,11 @@ mod tests {
 
     #[test]
     fn producer_properties_are_not_applied_to_readers() {
-        let options = with("compression.type", "zstd");
+        let mut options = with("compression.type", "zstd");
         assert_eq!(options.for_producer("t", tuning()).get("compression.type"), Some("zstd"));
         assert_eq!(options.for_reader().get("compression.type"), None);
+        options.properties.insert(RACK.to_owned(), "a".to_owned());
+        assert_eq!(options.for_reader().get(RACK), None, "a follower could end a read early");
     }
 
     #[test]

@@ -330,7 +330,7 @@ impl ConversionConfig {
         if record.timestamp_ms != read_ms {
             return record.timestamp_ms;
         }
-        let event_time_ms = self.timestamp.as_ref().and_then(|field| event_time::ms(&field.text(&record.payload)?));
+        let event_time_ms = self.timestamp.as_ref().and_then(|field| event_time::of_message(field, &record.payload));
         event_time_ms.map_or(read_ms, |event_ms| event_ms.min(read_ms))
     }
 

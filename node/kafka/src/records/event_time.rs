@@ -1,13 +1,19 @@
 //! Parses a message's event time from the numbers and date strings that feeds use. Pure.
 
 use jiff::Timestamp;
+use twinfeed_model::message_match::Pointer;
 
 /// Smallest number read as milliseconds instead of seconds; from 1,000 times this it is microseconds, and so on. As
 /// seconds it would be the year 5138; as milliseconds it is 1973.
 const MS_FROM: f64 = 1e11;
 
+/// Returns the time in this field of a message, in milliseconds since the Unix epoch.
+pub fn of_message(field: &Pointer, message: &[u8]) -> Option<i64> {
+    ms(&field.text(message)?)
+}
+
 /// Returns milliseconds since the Unix epoch, or `None` if `text` is not a time.
-pub(super) fn ms(text: &str) -> Option<i64> {
+fn ms(text: &str) -> Option<i64> {
     let Ok(number) = text.parse::<f64>() else { return rfc3339_ms(text) };
     // Infinity would make the loop below run forever.
     let mut ms = if number.is_finite() { number * 1e3 } else { 0.0 };

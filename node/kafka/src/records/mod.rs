@@ -2,7 +2,8 @@
 //! `kafka` calls it before each transaction.
 
 mod conversion;
-mod event_time;
+#[doc(hidden)]
+pub mod event_time;
 mod fault;
 pub mod marks;
 mod partitioner;

@@ -124,7 +124,7 @@ async fn read_last_cursor(
         target.dated = Some(Arc::new(topics));
     }
     let tails = kafka::TailReader::warm(options, std::slice::from_ref(&target))?;
-    let cursors = tails.read_last_until_found(target, RECORDS_MAX).await?.cursors;
+    let cursors = tails.search_last(target, RECORDS_MAX).await?.cursors;
     Ok(cursors.into_iter().max().map(|(_, cursor)| cursor))
 }
 

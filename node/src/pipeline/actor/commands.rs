@@ -71,6 +71,7 @@ impl WriterActor {
         self.configure_books(id);
         self.connect(id, ConnectionSlot::Primary);
         self.step(Input::Join(Box::new(settings)));
+        self.learn_event_times(id);
         if let Some(found) = self.spills.joined(id) {
             self.step(found);
         }
@@ -95,6 +96,7 @@ impl WriterActor {
         self.configure_books(id);
         self.connect(id, ConnectionSlot::Primary);
         self.step(Input::Configure(Box::new(settings)));
+        self.learn_event_times(id);
         self.stream_table.publish_one(id, &self.writer);
     }
 
@@ -118,6 +120,7 @@ impl WriterActor {
         self.configure_books(id);
         self.step(Input::Feeds { stream: id, feeds });
         self.step(Input::Revise { stream: id, revision });
+        self.learn_event_times(id);
         self.stream_table.publish_one(id, &self.writer);
     }
 }

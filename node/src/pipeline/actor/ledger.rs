@@ -2,12 +2,14 @@
 
 use std::time::Instant;
 
-use twinfeed_kafka::kafka::{Batch, Committed, Ledgers};
+use twinfeed_kafka::{
+    kafka::{Batch, Committed, Ledgers},
+    records::event_time,
+};
 use twinfeed_model::ids::StreamId;
-use twinfeed_writer::Fact;
+use twinfeed_writer::{Fact, feed_lag::EventTimeReader};
 
 use super::WriterActor;
-use crate::pipeline::tails::CompleteThrough;
 
 impl WriterActor {
     /// Returns the ledgers for the records of the write that the writer has just ordered.
@@ -37,11 +39,16 @@ impl WriterActor {
         }
     }
 
-    /// Tells the writer how far a lookup has found its streams complete. It must precede the lookup's result.
-    pub(super) fn topics_complete_through(&mut self, complete_through: CompleteThrough) {
-        for (stream, at_ms) in complete_through {
-            self.learn(Fact::TopicCompleteThrough { stream, at_ms });
-        }
+    pub(super) fn learn_all(&mut self, facts: Vec<Fact>) {
+        facts.into_iter().for_each(|fact| self.learn(fact));
+    }
+
+    /// Tells the writer how to read the own times of a stream's messages.
+    pub(super) fn learn_event_times(&mut self, stream: StreamId) {
+        let field = self.stream_table.setup(stream).and_then(|setup| setup.recipe.as_ref()?.timestamp.clone());
+        let reader = field
+            .map(|field| EventTimeReader::new(move |message| event_time::of_message(&field, message)?.try_into().ok()));
+        self.learn(Fact::EventTimes { stream, reader });
     }
 
     /// Lets a stream that has been idle for its interval write a notice to its gap topic.

@@ -12,7 +12,7 @@ use rdkafka::{
     ClientConfig, Message as _, Offset, TopicPartitionList,
     consumer::{Consumer as _, StreamConsumer},
     error::KafkaError,
-    message::{BorrowedMessage, Headers as _},
+    message::BorrowedMessage,
 };
 use tokio::time::{Instant, sleep, timeout};
 use twinfeed_kafka::kafka::record::{HEADER_KEY, Stamp};
@@ -183,8 +183,7 @@ async fn partitions(consumer: &Arc<StreamConsumer>, topic: &str) -> BTreeSet<i32
 
 /// Decodes a record's stamp. This is the verifier's only dependency on the stamp format.
 pub(super) fn provenance(message: &BorrowedMessage<'_>) -> Option<Provenance> {
-    let stamped = message.headers()?.iter().find(|header| header.key == HEADER_KEY)?;
     let Stamp { stream, epoch, sequence, accounts_from, sub_index, subscription, index, .. } =
-        Stamp::decode(stamped.value?)?;
+        Stamp::decode(twinfeed_kafka::kafka::last_header(message, HEADER_KEY)?)?;
     Some(Provenance { stream, epoch, sequence, accounts_from, sub_index, subscription, index })
 }

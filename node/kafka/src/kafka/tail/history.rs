@@ -7,29 +7,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rdkafka::{
-    Message as _, Offset, TopicPartitionList,
-    consumer::Consumer as _,
-    error::KafkaError,
-    message::{BorrowedMessage, Headers as _},
-};
+use rdkafka::{Message as _, Offset, TopicPartitionList, consumer::Consumer as _, message::BorrowedMessage};
 use tokio_util::sync::CancellationToken;
 
-use super::location::HistoryScope;
+use super::{location::HistoryScope, reading::read_failure};
 use crate::{
     coverage::{GAP_HEADER, LedgerRecord, PartitionHistory, search},
     kafka::{
         blocking::time_left,
-        error::{Error, ErrorClass, RequestTimer, class, reason, refusal, rejected, unknown_partition},
+        error::{Error, RequestTimer, reason, rejected},
+        headers::last_header,
         metadata::MetadataClient,
         options::Options,
         partition::{KafkaPartition, partitions_of},
+        range::{ReadEvent, read_ranges},
         record::{HEADER_KEY, LedgerFields, Stamp, cluster_tag},
     },
 };
-
-/// Interval at which a read that waits for Kafka checks whether it has been cancelled.
-const POLL_SLICE: Duration = Duration::from_millis(100);
 
 /// Timeout for finding an offset by time. Without it, a search only takes longer.
 const TIME_LOOKUP_MAX: Duration = Duration::from_secs(5);
@@ -155,51 +149,25 @@ impl<'a> HistoryReader<'a> {
         range: Range<i64>,
         visit: &mut Visit<'_>,
     ) -> Result<(), Error> {
-        if range.is_empty() {
-            return Ok(());
-        }
-        let refused = |error: KafkaError| rejected(format!("to read {partition}"), reason(&error));
-        let consumer = self.client.consumer();
-        let mut assignment = TopicPartitionList::new();
-        let start = Offset::Offset(range.start);
-        assignment.add_partition_offset(&partition.topic, partition.number, start).map_err(refused)?;
-        consumer.assign(&assignment).map_err(refused)?;
-        let visited = self.poll(partition, range, visit);
-        // This discards what has been fetched beyond the range.
-        consumer.unassign().map_err(refused)?;
-        visited
-    }
-
-    fn poll(&self, partition: &KafkaPartition, range: Range<i64>, visit: &mut Visit<'_>) -> Result<(), Error> {
         let waited = RequestTimer::now(&self.client.bootstrap);
         let consumer = self.client.consumer();
-        while !time_left(self.deadline).is_zero() && !self.cancel.is_cancelled() {
-            match consumer.poll(time_left(self.deadline).min(POLL_SLICE)) {
-                None => {}
-                Some(Ok(message)) => {
-                    let is_done = range.contains(&message.offset()) && visit(&message).is_break();
-                    if is_done || message.offset() + 1 >= range.end {
-                        return Ok(());
-                    }
+        let ended = read_ranges(&consumer, &partition.topic, [(partition.number, range)].into(), |event| {
+            match event {
+                ReadEvent::Record(message) => visit(message).map_break(Ok)?,
+                ReadEvent::Failed(error) => {
+                    read_failure(&partition.topic, &error)
+                        .map_or(ControlFlow::Continue(()), |it| ControlFlow::Break(Err(it)))?;
                 }
-                Some(Err(KafkaError::PartitionEOF(_))) => return Ok(()),
-                Some(Err(error)) => match error.rdkafka_error_code().map(|code| (code, class(code))) {
-                    Some((_, ErrorClass::TopicMissing)) => return Err(unknown_partition(&partition.topic)),
-                    Some((code, ErrorClass::Rejected)) => {
-                        return Err(refusal(
-                            format!("to read topic {}", partition.topic),
-                            code,
-                            reason(&error),
-                            "READ",
-                        ));
-                    }
-                    _ => tracing::debug!(%error, "reading a stream's history"),
-                },
+                ReadEvent::Waiting => {}
             }
-        }
-        let why =
-            format!("the search of {partition} did not end in time; ask for a shorter period, or allow more time");
-        Err(waited.timeout_error(why, consumer.context().take_last_error()))
+            if !time_left(self.deadline).is_zero() && !self.cancel.is_cancelled() {
+                return ControlFlow::Continue(());
+            }
+            let why =
+                format!("the search of {partition} did not end in time; ask for a shorter period, or allow more time");
+            ControlFlow::Break(Err(waited.timeout_error(why, consumer.context().take_last_error())))
+        });
+        ended.map_err(|error| rejected(format!("to read {partition}"), reason(&error)))?.unwrap_or(Ok(()))
     }
 
     /// Returns `None` for a record of another stream or producer.
@@ -222,9 +190,4 @@ impl<'a> HistoryReader<'a> {
             gaps: list.and_then(|list| serde_json::from_slice(list).ok()).unwrap_or_default(),
         })
     }
-}
-
-/// Returns the value of one of Twinfeed's headers, which follow those that transforms add.
-pub(super) fn last_header<'a>(message: &'a BorrowedMessage<'_>, key: &str) -> Option<&'a [u8]> {
-    message.headers()?.iter().filter(|header| header.key == key).last()?.value
 }

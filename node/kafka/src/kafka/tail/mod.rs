@@ -10,7 +10,7 @@ mod reader;
 mod reading;
 mod scan;
 
-pub use found::{Tail, TailRecord, TimedTail};
+pub use found::{StreamTail, Tail, TailRecord};
 pub use history::read_history;
 pub use location::{HistoryScope, StreamLocation};
 pub use reader::TailReader;

@@ -9,7 +9,7 @@ use std::{
 use tokio::sync::oneshot;
 
 use super::{
-    found::{Tail, TimedTail},
+    found::{StreamTail, Tail},
     reading::{PartitionReader, SearchDepth},
 };
 use crate::{
@@ -30,8 +30,8 @@ type Reply<T> = oneshot::Sender<Vec<Result<T, Error>>>;
 
 enum Command {
     SetTargets(Vec<Target>),
-    Read(Vec<(Target, Vec<(i32, i64)>)>, Reply<TimedTail>),
-    ReadLast { of: Vec<Target>, records: usize, depth: SearchDepth, reply: Reply<TimedTail> },
+    Read(Vec<(Target, Vec<(i32, i64)>)>, Reply<StreamTail>),
+    ReadLast { of: Vec<Target>, records: usize, depth: SearchDepth, reply: Reply<StreamTail> },
     EndOffsets(Vec<Target>, Reply<Vec<(i32, i64)>>),
     Probe(oneshot::Sender<bool>),
 }
@@ -79,11 +79,12 @@ impl TailReader {
     /// Nothing can be read past any open transaction, and committed records of the predecessor may lie beyond it. So
     /// the read waits for the transactions of other streams; one that does not end fails the streams that it hides.
     pub async fn read(&self, from: Vec<(Target, Vec<(i32, i64)>)>) -> Vec<Result<Tail, Error>> {
-        without_times(self.read_timed(from).await)
+        without_headers(self.read_with_headers(from).await)
     }
 
     /// Like `read`, with the records' cursors and "complete through" time.
-    pub async fn read_timed(&self, from: Vec<(Target, Vec<(i32, i64)>)>) -> Vec<Result<TimedTail, Error>> {
+    #[doc(hidden)]
+    pub async fn read_with_headers(&self, from: Vec<(Target, Vec<(i32, i64)>)>) -> Vec<Result<StreamTail, Error>> {
         let streams = from.len();
         self.request(streams, |reply| Command::Read(from, reply)).await
     }
@@ -92,23 +93,26 @@ impl TailReader {
     /// records of other streams, for at most 1,000,000 offsets or about 256 MiB of each partition. A timeout is an error,
     /// never a shorter result. Otherwise like `read`.
     pub async fn read_last(&self, of: Vec<Target>, records: usize) -> Vec<Result<Tail, Error>> {
-        without_times(self.read_last_timed(of, records).await)
+        without_headers(self.read_last_with_headers(of, records).await)
     }
 
     /// Like `read_last`, with the records' cursors and "complete through" time.
-    pub async fn read_last_timed(&self, of: Vec<Target>, records: usize) -> Vec<Result<TimedTail, Error>> {
+    #[doc(hidden)]
+    pub async fn read_last_with_headers(&self, of: Vec<Target>, records: usize) -> Vec<Result<StreamTail, Error>> {
         let streams = of.len();
         self.request(streams, |reply| Command::ReadLast { of, records, depth: SearchDepth::Usual, reply }).await
     }
 
-    /// Like `read_last_timed`, but searches all 1,000,000 offsets before it reports that a stream has no record.
-    pub async fn read_last_until_found(&self, of: Target, records: usize) -> Result<TimedTail, Error> {
+    /// Like `read_last_with_headers`, but searches all 1,000,000 offsets before it reports that a stream has no record.
+    #[doc(hidden)]
+    pub async fn search_last(&self, of: Target, records: usize) -> Result<StreamTail, Error> {
         let command = |reply| Command::ReadLast { of: vec![of], records, depth: SearchDepth::UntilFound, reply };
         self.request(1, command).await.pop().unwrap_or(Err(Error::Closed))
     }
 
-    /// Like `read_last_timed` for one record, but searches only the very end of the partitions.
-    pub async fn read_last_at_end(&self, of: Vec<Target>) -> Vec<Result<TimedTail, Error>> {
+    /// Like `read_last_with_headers` for one record, but searches only the very end of the partitions.
+    #[doc(hidden)]
+    pub async fn read_at_end(&self, of: Vec<Target>) -> Vec<Result<StreamTail, Error>> {
         let streams = of.len();
         self.request(streams, |reply| Command::ReadLast { of, records: 1, depth: SearchDepth::AtEnd, reply }).await
     }
@@ -137,8 +141,8 @@ impl TailReader {
     }
 }
 
-fn without_times(tails: Vec<Result<TimedTail, Error>>) -> Vec<Result<Tail, Error>> {
-    tails.into_iter().map(|timed| Ok(timed?.tail)).collect()
+fn without_headers(tails: Vec<Result<StreamTail, Error>>) -> Vec<Result<Tail, Error>> {
+    tails.into_iter().map(|found| Ok(found?.tail)).collect()
 }
 
 fn create(options: &Options) -> Result<MetadataClient, Error> {

@@ -6,6 +6,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
+    ops::Range,
     sync::{Arc, mpsc},
     thread,
     time::{Duration, Instant},
@@ -15,20 +16,22 @@ use rdkafka::{
     Message as _, Offset, TopicPartitionList,
     consumer::{Consumer as _, base_consumer::PartitionQueue},
     error::KafkaError,
-    message::{BorrowedMessage, Headers as _},
+    message::BorrowedMessage,
 };
 use twinfeed_runtime::faults::{self, Point};
 use twinfeed_writer::Backoff;
 
-use super::found::{TailRecord, TimedTail};
+use super::found::{StreamTail, TailRecord};
 use crate::{
     kafka::{
         blocking::time_left,
         callbacks::KafkaCallbacks,
         error::{Error, ErrorClass, RequestTimer, class, reason, refusal, rejected, unknown_partition},
+        headers::last_header,
         metadata::{METADATA_TTL, MetadataClient},
         options::Options,
         partition::KafkaPartition,
+        range::advance,
         record::{HEADER_KEY, LedgerFields, NO_STREAM, Stamp, cluster_tag, has_version_1_records},
         replicas,
     },
@@ -90,8 +93,7 @@ pub(super) struct PartitionReader<'a> {
 /// The offset range to read in one partition, and the streams that need it.
 struct ReadRange {
     partition: KafkaPartition,
-    next: i64,
-    end: i64,
+    unread: Range<i64>,
     streams: HashMap<u64, StreamCursor>,
     foreign: usize,
     other_cluster: usize,
@@ -113,7 +115,7 @@ struct StreamCursor {
     seen: usize,
 }
 
-type Tails = Vec<Result<TimedTail, Error>>;
+type Tails = Vec<Result<StreamTail, Error>>;
 
 impl<'a> PartitionReader<'a> {
     pub(super) fn new(metadata_client: &'a MetadataClient, options: &'a Options) -> Self {
@@ -180,7 +182,7 @@ impl<'a> PartitionReader<'a> {
             stream_partitions.extend(offsets.iter().filter_map(start_of));
         }
         let bounds = self.bounds(stream_partitions.iter().map(|(_, _, partition, _)| partition.clone()), deadline);
-        let mut tails: Tails = from.iter().map(|_| Ok(TimedTail::default())).collect();
+        let mut tails: Tails = from.iter().map(|_| Ok(StreamTail::default())).collect();
         let mut sections = BTreeMap::new();
         for (number, named, partition, offset) in stream_partitions {
             let (first, end) = match &bounds[&partition] {
@@ -192,20 +194,20 @@ impl<'a> PartitionReader<'a> {
             };
             // The offset is beyond the end only if the topic was recreated, and then all its records are newer.
             let next = if offset > end { first } else { offset.max(first) };
-            if let Ok(TimedTail { tail, .. }) = &mut tails[number] {
+            if let Ok(StreamTail { tail, .. }) = &mut tails[number] {
                 tail.truncated |= next != offset;
                 tail.next_offsets.push((named, end));
             }
             if next < end {
                 let section = sections.entry(partition.clone()).or_insert_with(|| ReadRange::new(partition, next, end));
-                section.next = section.next.min(next);
+                section.unread.start = section.unread.start.min(next);
                 section.streams.insert(from[number].0.stream, StreamCursor { number, named, from: next, seen: 0 });
             }
         }
         self.read_sections(&mut Vec::from_iter(sections.into_values()), &mut tails, deadline);
         for ((target, _), tail) in from.iter().zip(&mut tails) {
-            if let Ok(timed) = tail {
-                timed.tail.complete(target);
+            if let Ok(found) = tail {
+                found.complete(target);
             }
         }
         tails
@@ -225,7 +227,7 @@ impl<'a> PartitionReader<'a> {
                 .try_for_each(|at| bounds[&KafkaPartition::of(at)].clone().map(drop))
         };
         let mut tails: Tails =
-            stream_partitions.iter().map(|partitions| known(partitions).map(|()| TimedTail::default())).collect();
+            stream_partitions.iter().map(|partitions| known(partitions).map(|()| StreamTail::default())).collect();
         let mut bytes_read: BTreeMap<KafkaPartition, u64> = BTreeMap::new();
         let mut step = STEP_BACK;
         // All partitions go back by the same steps.
@@ -233,7 +235,7 @@ impl<'a> PartitionReader<'a> {
         loop {
             let mut sections = BTreeMap::new();
             for (number, target) in of.iter().enumerate() {
-                let (Ok(TimedTail { tail, .. }), Ok(stream_partitions)) = (&tails[number], &stream_partitions[number])
+                let (Ok(StreamTail { tail, .. }), Ok(stream_partitions)) = (&tails[number], &stream_partitions[number])
                 else {
                     continue;
                 };
@@ -256,7 +258,7 @@ impl<'a> PartitionReader<'a> {
             if sections.is_empty() {
                 break;
             }
-            let mut before: Tails = of.iter().map(|_| Ok(TimedTail::default())).collect();
+            let mut before: Tails = of.iter().map(|_| Ok(StreamTail::default())).collect();
             let mut sections: Vec<ReadRange> = sections.into_values().collect();
             self.read_sections(&mut sections, &mut before, self.deadline());
             for (tail, before) in tails.iter_mut().zip(before) {
@@ -269,10 +271,11 @@ impl<'a> PartitionReader<'a> {
             }
         }
         for ((target, stream_partitions), tail) in of.iter().zip(&stream_partitions).zip(&mut tails) {
-            if let (Ok(TimedTail { tail, .. }), Ok(stream_partitions)) = (tail, stream_partitions) {
+            if let (Ok(found), Ok(stream_partitions)) = (tail, stream_partitions) {
+                found.complete(target);
+                let tail = &mut found.tail;
                 let end = |at: &Target| Some((at.number(), bounds[&KafkaPartition::of(at)].as_ref().ok()?.1));
                 tail.next_offsets = stream_partitions.iter().filter_map(end).collect();
-                tail.complete(target);
                 let surplus = tail.records.len().saturating_sub(records);
                 tail.records.drain(..surplus);
             }
@@ -344,7 +347,7 @@ impl<'a> PartitionReader<'a> {
             for cursor in section.streams.values() {
                 match (failed, &mut tails[cursor.number]) {
                     (Some(error), tail) => *tail = Err(error.clone()),
-                    (None, Ok(TimedTail { tail, .. })) => {
+                    (None, Ok(StreamTail { tail, .. })) => {
                         tail.foreign += section.foreign;
                         tail.other_cluster += section.other_cluster;
                         tail.other_stream += section.own - cursor.seen;
@@ -355,15 +358,14 @@ impl<'a> PartitionReader<'a> {
         }
     }
 
-    /// Polls until every partition has reached its end. The end may be a control marker, which is never delivered, so
-    /// either the last offset before it or the partition's end-of-file event completes a partition.
+    /// Polls until every partition has reached its end.
     fn collect(&self, sections: &mut [ReadRange], tails: &mut Tails, deadline: Instant) -> Result<(), Error> {
         let waited = RequestTimer::now(&self.options.bootstrap);
         let consumer = self.metadata_client.consumer();
         let (filled, ready) = mpsc::channel();
         let mut queues = Vec::with_capacity(sections.len());
         let mut assignment = TopicPartitionList::new();
-        for (at, ReadRange { partition, next, .. }) in sections.iter().enumerate() {
+        for (at, ReadRange { partition, unread, .. }) in sections.iter().enumerate() {
             // Split before assigning: anything fetched earlier would go to the shared queue.
             let queue = consumer.split_partition_queue(&partition.topic, partition.number);
             let mut queue = queue.ok_or_else(|| rejected(format!("to read {partition}"), "it has no queue"))?;
@@ -375,7 +377,8 @@ impl<'a> PartitionReader<'a> {
             // The callback fires only for an empty queue, and an earlier read may have left something in it.
             while queue.poll(Duration::ZERO).is_some() {}
             queues.push(queue);
-            let added = assignment.add_partition_offset(&partition.topic, partition.number, Offset::Offset(*next));
+            let next = unread.start;
+            let added = assignment.add_partition_offset(&partition.topic, partition.number, Offset::Offset(next));
             added.map_err(|e| rejected(format!("offset {next} of {partition}"), reason(&e)))?;
         }
         consumer.assign(&assignment).map_err(|e| rejected("to read the tail", reason(&e)))?;
@@ -421,30 +424,31 @@ impl<'a> PartitionReader<'a> {
 
     fn drain_queue(&self, queue: &PartitionQueue<KafkaCallbacks>, section: &mut ReadRange, tails: &mut Tails) {
         while let Some(event) = queue.poll(Duration::ZERO) {
-            match event {
-                Ok(message) => {
-                    section.next = message.offset() + 1;
-                    // A record beyond the end was written after this call began: valid, but not requested.
-                    if message.offset() < section.end {
-                        section.take(&message, self.cluster, self.options.tail_records_max, tails);
-                        faults::point(Point::OpeningInTail);
-                    }
+            match advance(&mut section.unread, event) {
+                Ok(Some(message)) => {
+                    section.take(&message, self.cluster, self.options.tail_records_max, tails);
+                    faults::point(Point::OpeningInTail);
                 }
-                Err(KafkaError::PartitionEOF(_)) => section.next = section.next.max(section.end),
-                Err(error) => match error.rdkafka_error_code().map(|code| (code, class(code))) {
-                    Some((_, ErrorClass::TopicMissing)) => {
-                        section.failed = Some(unknown_partition(&section.partition.topic));
-                    }
-                    Some((code, ErrorClass::Rejected)) => {
-                        let what = format!("to read topic {}", section.partition.topic);
-                        section.failed = Some(refusal(what, code, reason(&error), "READ"));
-                    }
-                    _ => tracing::debug!(%error, "reading the tail"),
-                },
+                Ok(None) => {}
+                Err(error) => section.failed = read_failure(&section.partition.topic, &error),
             }
             if section.is_done() {
                 return;
             }
+        }
+    }
+}
+
+/// Returns the error with which a read ends, or `None` if librdkafka recovers by itself.
+pub(super) fn read_failure(topic: &str, error: &KafkaError) -> Option<Error> {
+    match error.rdkafka_error_code().map(|code| (code, class(code))) {
+        Some((_, ErrorClass::TopicMissing)) => Some(unknown_partition(topic)),
+        Some((code, ErrorClass::Rejected)) => {
+            Some(refusal(format!("to read topic {topic}"), code, reason(error), "READ"))
+        }
+        _ => {
+            tracing::debug!(%error, "reading a topic");
+            None
         }
     }
 }
@@ -461,17 +465,16 @@ fn open_transaction_error(partition: &KafkaPartition, end: &Result<i64, Error>) 
 impl ReadRange {
     fn new(partition: KafkaPartition, next: i64, end: i64) -> Self {
         let streams = HashMap::new();
-        Self { partition, next, end, streams, foreign: 0, other_cluster: 0, own: 0, bytes: 0, failed: None }
+        Self { partition, unread: next..end, streams, foreign: 0, other_cluster: 0, own: 0, bytes: 0, failed: None }
     }
 
     fn is_done(&self) -> bool {
-        self.next >= self.end || self.failed.is_some()
+        self.unread.is_empty() || self.failed.is_some()
     }
 
     fn take(&mut self, message: &BorrowedMessage<'_>, cluster: u32, records_max: usize, tails: &mut Tails) {
         self.bytes += (message.key_len() + message.payload_len()) as u64;
-        let header = message.headers().and_then(|headers| headers.iter().find(|header| header.key == HEADER_KEY));
-        let header = header.and_then(|header| header.value).unwrap_or_default();
+        let header = last_header(message, HEADER_KEY).unwrap_or_default();
         let Some(stamp) = Stamp::decode(header) else {
             self.foreign += 1;
             return;
@@ -484,11 +487,10 @@ impl ReadRange {
         if stamp.stream == NO_STREAM {
             let streams: Vec<u64> = self.streams.keys().copied().filter(|id| has_version_1_records(*id)).collect();
             for stream in streams {
-                self.add(&Stamp { stream, ..stamp }, 0, message, records_max, tails);
+                self.add(&Stamp { stream, ..stamp }, None, message, records_max, tails);
             }
         } else {
-            let through_ms = LedgerFields::decode(header).map_or(0, |fields| fields.complete_through_ms);
-            self.add(&stamp, through_ms, message, records_max, tails);
+            self.add(&stamp, LedgerFields::decode(header), message, records_max, tails);
         }
     }
 
@@ -496,7 +498,7 @@ impl ReadRange {
     fn add(
         &mut self,
         stamp: &Stamp,
-        through_ms: u64,
+        fields: Option<LedgerFields>,
         message: &BorrowedMessage<'_>,
         records_max: usize,
         tails: &mut Tails,
@@ -504,7 +506,10 @@ impl ReadRange {
         let offset = message.offset();
         let Some(cursor) = self.streams.get_mut(&stamp.stream) else { return };
         cursor.seen += 1;
-        let Ok(TimedTail { tail, complete_through_ms, cursors }) = &mut tails[cursor.number] else { return };
+        let Ok(StreamTail { tail, complete_through_ms, cursors, transaction_ends, .. }) = &mut tails[cursor.number]
+        else {
+            return;
+        };
         if offset < cursor.from {
             return;
         }
@@ -515,11 +520,11 @@ impl ReadRange {
         }
         tail.epoch_max = tail.epoch_max.max(stamp.epoch);
         tail.received_at_ns_max = tail.received_at_ns_max.max(stamp.received_at_ns);
-        *complete_through_ms = through_ms.max(*complete_through_ms);
-        let marks =
-            message.headers().into_iter().flat_map(|headers| headers.iter()).filter(|it| it.key == CURSOR_HEADER);
-        let mark =
-            marks.last().and_then(|header| header.value).map(|value| String::from_utf8_lossy(value).into_owned());
+        if let Some(fields) = fields {
+            *complete_through_ms = fields.complete_through_ms.max(*complete_through_ms);
+            transaction_ends.insert((stamp.epoch, fields.last_sequence));
+        }
+        let mark = last_header(message, CURSOR_HEADER).map(|value| String::from_utf8_lossy(value).into_owned());
         cursors.extend(mark.map(|mark| ((stamp.epoch, stamp.sequence), mark)));
         tail.records.push(TailRecord {
             epoch: stamp.epoch,

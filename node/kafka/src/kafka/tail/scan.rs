@@ -9,13 +9,11 @@ use std::{
 use rdkafka::{Message as _, Offset, message::BorrowedMessage};
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    history::{HistoryReader, last_header},
-    location::HistoryScope,
-};
+use super::{history::HistoryReader, location::HistoryScope};
 use crate::{
     kafka::{
         error::Error,
+        headers::last_header,
         metadata::MetadataClient,
         options::Options,
         partition::KafkaPartition,

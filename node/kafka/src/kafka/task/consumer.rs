@@ -3,7 +3,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
@@ -14,7 +13,7 @@ use rdkafka::{
     config::ClientConfig,
     consumer::{CommitMode, Consumer as _},
     error::{KafkaError, RDKafkaErrorCode as Code},
-    message::{BorrowedMessage, Headers as _},
+    message::BorrowedMessage,
 };
 use twinfeed_connectors::{TaskError, TopicPartition};
 use twinfeed_model::spec::TopicSelection;
@@ -24,7 +23,12 @@ use super::{
     client::{Client, Consumer, Offsets, REQUEST_TIMEOUT, offsets_of, partition_list},
     overrides::ConsumerSettings,
 };
-use crate::kafka::{blocking::lock, options::Options, staleness::StalenessDetector};
+use crate::kafka::{
+    blocking::lock,
+    headers::headers,
+    options::{Options, RACK},
+    staleness::StalenessDetector,
+};
 
 /// The start of the metadata of a committed offset that a task has copied. The target's position follows.
 const COPY: &str = "twinfeed:stored=";
@@ -61,6 +65,10 @@ impl GroupOffset {
 fn config(options: &Options, settings: &ConsumerSettings) -> ClientConfig {
     let mut config = options.for_reader();
     let largest: usize = config.get("message.max.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(FETCH_BYTES);
+    // A sink waits for new records, so a follower can only delay it.
+    if let Some(rack) = options.properties.get(RACK) {
+        config.set(RACK, rack);
+    }
     config
         .set("group.id", &settings.group)
         .set("isolation.level", if settings.reads_uncommitted { "read_uncommitted" } else { "read_committed" })
@@ -262,23 +270,17 @@ impl Fetcher {
 
 /// Copies a record. A header whose name is not UTF-8 cannot be read, so an empty one named U+FFFD stands for it.
 pub(super) fn encoded(topic: Arc<str>, message: &BorrowedMessage<'_>) -> Encoded {
-    let mut headers = Vec::new();
-    if let Some(all) = message.headers() {
-        for position in 0..all.count() {
-            // rdkafka panics at such a name.
-            headers.push(match catch_unwind(AssertUnwindSafe(|| all.get(position))) {
-                Ok(header) => (header.key.into(), header.value.map(Bytes::copy_from_slice)),
-                Err(_) => ("\u{fffd}".into(), None),
-            });
-        }
-    }
+    let headers = headers(message).map(|(name, value)| match str::from_utf8(name) {
+        Ok(name) => (name.into(), value.map(Bytes::copy_from_slice)),
+        Err(_) => ("\u{fffd}".into(), None),
+    });
     Encoded {
         topic,
         partition: Some(message.partition()),
         timestamp_ms: message.timestamp().to_millis(),
         key: message.key().map(Bytes::copy_from_slice),
         value: message.payload().map(Bytes::copy_from_slice),
-        headers,
+        headers: headers.collect(),
     }
 }
 

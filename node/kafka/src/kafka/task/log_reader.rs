@@ -1,21 +1,24 @@
 //! Reads a part of a topic to its end, without a consumer group.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Range,
+    collections::BTreeMap,
+    ops::{ControlFlow, Range},
     sync::Arc,
     thread,
     time::{Duration, Instant},
 };
 
-use rdkafka::{Message as _, Offset, consumer::Consumer as _, error::KafkaError, message::BorrowedMessage};
+use rdkafka::{Offset, message::BorrowedMessage};
 use twinfeed_connectors::{TaskError, TopicPartition};
 
 use super::{
-    client::{Client, Consumer, Offsets, partition_list},
+    client::{Client, Consumer, Offsets},
     consumer::is_transient,
 };
-use crate::kafka::options::Options;
+use crate::kafka::{
+    options::Options,
+    range::{ReadEvent, read_ranges},
+};
 
 /// Longer than the timeout of a transaction that a dead producer has left open in the topic.
 const READ_TIMEOUT: Duration = Duration::from_secs(70);
@@ -69,31 +72,16 @@ impl LogReader {
         mut visit: impl FnMut(&BorrowedMessage<'_>) -> Result<(), TaskError>,
     ) -> Result<(), TaskError> {
         let failed = |error| self.client.error(&format!("read topic {topic}"), &error);
-        let partitions: Vec<_> =
-            ranges.keys().map(|number| TopicPartition { topic: topic.clone(), partition: *number }).collect();
-        let starts =
-            ranges.values().map(|range| if range.start == 0 { Offset::Beginning } else { Offset::Offset(range.start) });
-        self.client.assign(&partition_list(partitions.iter().zip(starts))).map_err(failed)?;
-        let mut ended = BTreeSet::new();
         let deadline = Instant::now() + READ_TIMEOUT;
-        while ended.len() < ranges.len() {
-            match self.client.poll(POLL_PAUSE) {
-                Some(Ok(message))
-                    if ranges.get(&message.partition()).is_some_and(|it| it.contains(&message.offset())) =>
-                {
-                    visit(&message)?;
-                }
-                Some(Ok(message)) => drop(ended.insert(message.partition())),
-                Some(Err(KafkaError::PartitionEOF(partition))) => drop(ended.insert(partition)),
-                Some(Err(error)) if !is_transient(&error) => return Err(failed(error)),
-                _ if Instant::now() > deadline => {
-                    return Err(TaskError::Unavailable(format!(
-                        "cannot read topic {topic}: Kafka did not respond in time"
-                    )));
-                }
-                _ => {}
+        let ended = read_ranges(&self.client, topic, ranges.clone(), |event| match event {
+            ReadEvent::Record(message) => visit(message).map_or_else(ControlFlow::Break, ControlFlow::Continue),
+            ReadEvent::Failed(error) if !is_transient(&error) => ControlFlow::Break(failed(error)),
+            _ if Instant::now() > deadline => {
+                let text = format!("cannot read topic {topic}: Kafka did not respond in time");
+                ControlFlow::Break(TaskError::Unavailable(text))
             }
-        }
-        Ok(())
+            _ => ControlFlow::Continue(()),
+        });
+        ended.map_err(failed)?.map_or(Ok(()), Err)
     }
 }
