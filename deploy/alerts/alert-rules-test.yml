@@ -120,6 +120,15 @@ tests:
   - {eval_time: 5m, alertname: CompletenessUnknown, exp_alerts: []}
   - {eval_time: 7m, alertname: CompletenessUnknown, exp_alerts: [{exp_labels: {connector: stuck, severity: warning},
      exp_annotations: {summary: 'Connector stuck has not been proved complete for 5 minutes', runbook_url: 'docs/coverage.md'}}]}
+# A lasting lag alerts, and a burst does not.
+- interval: 30s
+  input_series:
+  - {series: 'twinfeed_feed_lag_seconds{connector="overloaded",instance="n1"}', values: '0 20x8'}
+  - {series: 'twinfeed_feed_lag_seconds{connector="overloaded",instance="n2"}', values: '0x9'}
+  - {series: 'twinfeed_feed_lag_seconds{connector="bursty",instance="n1"}', values: '0 0 0 20 20 0 0 0 0'}
+  alert_rule_test:
+  - {eval_time: 2m, alertname: FeedLagging, exp_alerts: [{exp_labels: {connector: overloaded, severity: warning},
+     exp_annotations: {summary: 'The messages of connector overloaded arrive 20s after their own time', runbook_url: 'docs/guarantee.md#a-server-that-falls-behind'}}]}
 # A lasting note alerts, and one that comes and goes does not.
 - interval: 30s
   input_series:

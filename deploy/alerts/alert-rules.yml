@@ -31,6 +31,8 @@ groups:
      annotations: {summary: 'Connector {{ $labels.connector }} may have lost messages', runbook_url: 'docs/troubleshooting.md#consumers-see-duplicates-or-miss-messages'}}
   - {alert: CompletenessUnknown, expr: 'time() - max by (cluster, connector)(twinfeed_complete_through_timestamp_seconds) > 300', labels: {severity: warning},
      annotations: {summary: 'Connector {{ $labels.connector }} has not been proved complete for 5 minutes', runbook_url: 'docs/coverage.md'}}
+  - {alert: FeedLagging, expr: 'max by (cluster, connector)(twinfeed_feed_lag_seconds) > 5', for: 1m, labels: {severity: warning},
+     annotations: {summary: 'The messages of connector {{ $labels.connector }} arrive {{ $value | humanizeDuration }} after their own time', runbook_url: 'docs/guarantee.md#a-server-that-falls-behind'}}
   - {alert: LowThroughput, expr: 'sum by (cluster, connector)(rate(twinfeed_messages_received_total[5m])) < 1 and on(cluster, connector) sum by (cluster, connector)(rate(twinfeed_messages_received_total[1h])) > 1', for: 5m, labels: {severity: warning},
      annotations: {summary: 'The feed of connector {{ $labels.connector }} has slowed to under one message a second', runbook_url: 'docs/troubleshooting.md#no-records-arrive'}}
   - {alert: NoMessagesReceived, expr: 'sum by (cluster, connector)(rate(twinfeed_messages_received_total[10m])) == 0 and on(cluster, connector) max by (cluster, connector)(twinfeed_feed_last_message_timestamp_seconds) > 0', for: 10m, labels: {severity: critical},

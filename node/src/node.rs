@@ -460,7 +460,11 @@ async fn open_data(config: &NodeConfig, raft: &RaftHandle) -> Result<(EventLog, 
 fn emitter(events: EventLog) -> coordinator::Emit {
     Arc::new(move |event: Event| {
         let Event { kind, connector, epoch, message, .. } = &event;
-        tracing::info!(event = %kind, %connector, epoch, "{message}");
+        if event.reports_loss() {
+            tracing::warn!(event = %kind, %connector, epoch, "{message}");
+        } else {
+            tracing::info!(event = %kind, %connector, epoch, "{message}");
+        }
         events.record(event);
     })
 }

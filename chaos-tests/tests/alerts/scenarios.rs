@@ -93,6 +93,7 @@ pub(super) const ALL: &[AlertScenario] = &[
     AlertScenario { repair: topicless_is_deleted, ..scenario("connectors-that-have-failed", failed, FAILED) },
     AlertScenario { prepare: bulk, repair: resume_kafka, ..scenario("kafka-hangs", kafka_hangs, HANGING) },
     AlertScenario { prepare: no_narrow, watched: 0, lasting: 8, ..scenario("commits-are-slow", slow_commits, SLOW) },
+    AlertScenario { repair: delete_late, ..scenario("a-feed-lags", lagging_feed, LAGGING) },
     AlertScenario { repair: certificates_renewed, ..scenario("certificates-end-soon", certificates_end, ENDING) },
     AlertScenario { repair: delete_sink, ..scenario("a-tolerant-sinks-database-hangs", database_hangs, STALLED) },
     AlertScenario { repair: delete_sink, ..scenario("a-sink-misses-deleted-records", sink_misses_records, SINK_GAP) },
@@ -227,6 +228,7 @@ const HANGING: Expected = Expected {
 };
 const SLOW: Expected =
     Expected { soon: &[], late: &["HighProcessingLatency lone", "HighProcessingLatency prices"], passing: &[] };
+const LAGGING: Expected = Expected { soon: &["FeedLagging late"], late: &["FeedLagging late"], passing: &[] };
 const ENDING: Expected = Expected { soon: &["CertificateExpires"], late: &["CertificateExpires"], passing: &[] };
 const STALLED: Expected = Expected {
     soon: &["ConnectorNotRunning sink", "TaskSkipsRecords sink"],
@@ -393,6 +395,25 @@ fn bulk(fixture: &mut AlertFixture) -> Result<()> {
     fixture.create("bulk", [feed.url("a"), feed.url("b")], &[])?;
     fixture.more.push(feed);
     fixture.cluster.wait_redundant("bulk").map(drop)
+}
+
+/// Adds a connector whose messages arrive ten seconds after their own time.
+fn lagging_feed(fixture: &mut AlertFixture) -> Result<()> {
+    let first_ms = std::time::UNIX_EPOCH.elapsed()?.as_millis() - 10_000;
+    let lines: Vec<String> = (0..6_000).map(|number| format!("0\t{{\"at\":{}}}\n", first_ms + number * 50)).collect();
+    let capture = fixture.cluster.dir().join("late.tsv");
+    std::fs::write(&capture, lines.concat())?;
+    let more = vec!["--replay".to_owned(), capture.display().to_string()];
+    let options = FeedOptions { rate: Some(20), subscribers: 1, more, ..FeedOptions::default() };
+    let feed = Feed::start(fixture.cluster.dir(), HOST, &options)?;
+    let keys = [("twinfeed.redundancy", "single"), ("twinfeed.timestamp.field", "/at")];
+    fixture.create("late", [feed.url("a"), feed.url("a")], &keys)?;
+    fixture.more.push(feed);
+    fixture.reaches("late", |status| status.note.contains("the feed lags"))
+}
+
+fn delete_late(fixture: &mut AlertFixture) -> Result<()> {
+    fixture.cluster.admin.delete("late")
 }
 
 fn kafka_hangs(fixture: &mut AlertFixture) -> Result<()> {

@@ -26,6 +26,8 @@ pub mod command;
 pub mod config_update;
 pub mod connection_keys;
 pub mod connector;
+#[doc(hidden)]
+pub mod contract;
 pub mod defaults;
 mod deprecated;
 pub mod encoding;

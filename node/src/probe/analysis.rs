@@ -13,7 +13,7 @@ use twinfeed_net::Redactor;
 use twinfeed_websocket::FailureCause;
 
 use super::{
-    Report, Verdict,
+    Report, Verdict, clauses,
     copies::{self, Agreement, Lists},
     delimiters::{self, Delimiter},
     kinds::{ControlKinds, Message, PREAMBLE_MS},
@@ -77,6 +77,12 @@ pub(super) fn analyse(spec: &ConnectorSpec, config: &Config, observed: &[Observa
         }
     } else {
         (report.verdict, report.summary) = refusals::explain(observed, sent);
+    }
+    let skew_ms = (found.has_enough() && found.holds()).then_some(found.skew_ms);
+    let broken = clauses::broken(observed, &data, skew_ms, spec.records.timestamp.as_ref());
+    report.findings.extend(broken.iter().map(|clause| ("contract", clause.to_string())));
+    if broken.is_empty() && skew_ms.is_some() {
+        report.findings.push(("contract", "no clause was seen to be broken".to_owned()));
     }
     for (number, error) in (1..).zip(observed).filter_map(|(number, seen)| Some((number, seen.error.as_ref()?))) {
         report.findings.push(("ended", format!("connection {number}: {error}")));

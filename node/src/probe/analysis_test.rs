@@ -180,3 +180,23 @@ fn a_feed_without_data_is_explained_without_its_secrets() {
         assert!(!["canary", "hunter2"].iter().any(|secret| format!("{report:?}").contains(secret)), "{report:?}");
     }
 }
+
+#[test]
+fn each_broken_clause_is_named_with_its_remedy() {
+    let trade = |id: u64, at_ms: u64| vec![format!(r#"{{"type":"trade","id":{id},"at":{at_ms}}}"#)];
+    let mut plain = observed(|_, n| trade(n, 0));
+    assert_eq!(finding(&report(&plain), "contract"), "no clause was seen to be broken");
+    plain[0].ignores_pings = true;
+    assert!(finding(&report(&plain), "contract").contains("twinfeed.websocket.ping.message"));
+
+    let repeating = report(&observed(|_, n| trade(if n % 10 == 0 { 0 } else { n }, 0)));
+    assert!(finding(&repeating, "contract").contains("repeats data"), "{repeating:?}");
+
+    const START_MS: u64 = 1_800_000_000_000;
+    let mut late = observed(|_, n| trade(n, START_MS + 1_000 + 50 * n - 20_000));
+    for frame in late.iter_mut().flat_map(|seen| seen.first.iter_mut().chain(&mut seen.last)) {
+        frame.received_at_ns += START_MS * 1_000_000;
+    }
+    let lagging = report_with(&[("twinfeed.timestamp.field", "/at")], &late);
+    assert!(finding(&lagging, "contract").contains("lags by 20 s"), "{lagging:?}");
+}

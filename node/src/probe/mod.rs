@@ -1,9 +1,11 @@
 //! Works out the configuration of a feed (`wsctl connector probe`): `observation` reads it on two connections without
 //! writing anything, and the pure `analysis` compares them. `delimiters` finds frames with several messages, `kinds` tells
 //! data from preambles and heartbeats, and `copies` finds the keys under which the data is equal. `shares` judges a feed
-//! for which there are no such keys, and `refusals` explains one that sent no data.
+//! for which there are no such keys, `refusals` explains one that sent no data, and `clauses` checks the
+//! contract of the guarantee.
 
 mod analysis;
+mod clauses;
 mod copies;
 mod delimiters;
 mod kinds;

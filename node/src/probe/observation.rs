@@ -2,18 +2,20 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, interval, sleep, timeout_at};
 use twinfeed_model::{
     frame::{FeedEvent, Frame},
     spec::{FeedOptions, FeedSpec},
 };
 use twinfeed_net::Redactor;
-use twinfeed_websocket::{DialOptions, FailureCause, Session, StreamContext, Subscription};
+use twinfeed_websocket::{DialOptions, FailureCause, Session, SessionEvent, StreamContext, Subscription};
+use twinfeed_writer::marks::Mark;
 
 use super::delimiters::Delimiter;
 
 /// The second connection starts this much later, so that what belongs to a connection's start or counts from it differs.
 const STAGGER: Duration = Duration::from_millis(1_100);
+const PING_EVERY: Duration = Duration::from_secs(1);
 /// The first frames are kept for the preamble, and the last for the comparison.
 const FIRST_FRAMES: usize = 64;
 const LAST_FRAMES: usize = 10_000;
@@ -23,6 +25,7 @@ const BYTES_MAX: usize = 4 * 1024 * 1024;
 #[derive(Debug, Default)]
 pub(super) struct Observation {
     pub(super) is_opened: bool,
+    pub(super) ignores_pings: bool,
     /// Why it failed or ended early.
     pub(super) error: Option<String>,
     pub(super) cause: Option<FailureCause>,
@@ -50,8 +53,8 @@ impl Observation {
 
     /// Returns what the connection would have delivered with its frames split at `delimiter`.
     pub(super) fn split(&self, delimiter: &Delimiter) -> Self {
-        let Self { is_opened, cause, .. } = *self;
-        let mut split = Self { is_opened, cause, error: self.error.clone(), ..Self::default() };
+        let Self { is_opened, ignores_pings, cause, .. } = *self;
+        let mut split = Self { is_opened, ignores_pings, cause, error: self.error.clone(), ..Self::default() };
         delimiter.messages(&self.last).for_each(|message| split.push(message));
         split.first = delimiter.messages(&self.first).take(FIRST_FRAMES).collect();
         // The frames that were not kept are assumed to have as many parts as the others.
@@ -83,18 +86,31 @@ pub(super) async fn observe(
 }
 
 async fn read(subscription: Subscription, options: &Arc<FeedOptions>, until: Instant) -> Observation {
-    let (out, mut events) = twinfeed_websocket::inbox(&subscription.spec);
-    let (session, handle) = Session::new(subscription, out);
+    let (session, handle, mut events) = Session::with_marks(subscription, Instant::now());
     let session = session.with_context(StreamContext { options: Arc::clone(options), ..StreamContext::default() });
     let sent = session.sent();
     let last_failure = session.last_failure();
     let collecting = async {
         let mut seen = Observation::default();
-        while let Ok(Some(event)) = timeout_at(until, events.recv()).await {
+        let mut pings = interval(PING_EVERY);
+        loop {
+            let event = tokio::select! {
+                event = timeout_at(until, events.recv()) => event,
+                _ = pings.tick() => {
+                    handle.request_ping();
+                    continue;
+                }
+            };
             match event {
-                FeedEvent::Opened { .. } => seen.is_opened = true,
-                FeedEvent::Frames { frames, .. } => frames.into_iter().for_each(|frame| seen.push(frame)),
-                FeedEvent::Closed { .. } | FeedEvent::ConnectFailed { .. } | FeedEvent::GaveUp { .. } => {}
+                Ok(Some(SessionEvent::Feed(FeedEvent::Opened { .. }))) => seen.is_opened = true,
+                Ok(Some(SessionEvent::Feed(FeedEvent::Frames { frames, .. }))) => {
+                    frames.into_iter().for_each(|frame| seen.push(frame))
+                }
+                Ok(Some(SessionEvent::Marked { mark: Mark::AnswersPings(answers), .. })) => {
+                    seen.ignores_pings = !answers
+                }
+                Ok(Some(_)) => {}
+                Ok(None) | Err(_) => break,
             }
         }
         seen.error = Some(handle.status().borrow().last_error.clone()).filter(|error| !error.is_empty());

@@ -109,6 +109,12 @@ const FAMILIES: &[Family] = &[
         },
     ),
     family(
+        "feed_lag_seconds",
+        "How long after their own time the latest messages arrived; only with twinfeed.timestamp.field",
+        MetricType::Gauge,
+        |report| report.tally.feed.lag_ms.map(|ms| one(Value::Gauge(ms as f64 / 1e3))).unwrap_or_default(),
+    ),
+    family(
         "feed_connected_since_timestamp_seconds",
         "Unix time of the last successful connect; absent while there is no connection",
         MetricType::Gauge,

@@ -36,6 +36,7 @@ fn report(connector: &str, role: Role) -> WriterReport {
     let discarded = Discarded { preamble: u64::from(role == Role::Owner), ..Discarded::default() };
     let mut tally = twinfeed_writer::report::LocalCounters::from(tally);
     tally.set_complete_through_ms(1_700_000_000_250);
+    tally.feed.lag_ms = Some(20_500);
     WriterReport { role, epoch: Epoch(9), subscription, discarded, tally, ..WriterReport::default() }
 }
 
@@ -136,6 +137,7 @@ fn series_carry_labels_and_values() {
         r#"twinfeed_messages_received_total{connector="trades",feed="primary"} 2"#,
         r#"twinfeed_messages_received_total{connector="quotes",feed="secondary"} 2"#,
         r#"twinfeed_feed_last_message_timestamp_seconds{connector="trades",feed="primary"} 1700000000.5"#,
+        r#"twinfeed_feed_lag_seconds{connector="trades"} 20.5"#,
         r#"twinfeed_messages_dropped_total{connector="trades",feed="primary",reason="oversize"} 0"#,
         r#"twinfeed_connector_state{connector="idle",state="PAUSED"} 1.0"#,
         r#"twinfeed_connector_state{connector="idle",state="RUNNING"} 0.0"#,
@@ -265,6 +267,7 @@ fn busy(connector: &str, role: Role) -> Arc<WriterReport> {
     busy.unacked_records = 1_234;
     busy.latency_p50_ms = 12.345_678;
     let tally = &mut busy.tally;
+    tally.feed.lag_ms = None;
     tally.received = MANY;
     tally.received_bytes = 800 * MANY;
     tally.accepted = MANY;
@@ -276,7 +279,8 @@ fn busy(connector: &str, role: Role) -> Arc<WriterReport> {
     busy.into()
 }
 
-/// The leader of three nodes that share a thousand connectors. Compatibility metrics are opt-in and not counted.
+/// The leader of three nodes that share a thousand connectors. Compatibility metrics and the feed's lag are
+/// opt-in and not counted.
 #[test]
 fn a_scrape_of_a_thousand_connectors_stays_below_4_mb() {
     let name = |n: usize| format!("prices-{n:04}");

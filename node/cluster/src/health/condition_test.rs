@@ -385,6 +385,27 @@ fn a_warning_of_an_open_connection_is_a_note_and_a_problem_but_no_message() {
 }
 
 #[test]
+fn a_broken_clause_is_a_note_and_only_a_lag_or_unreadable_numbers_are_a_problem() {
+    let shown = |change: fn(&mut WriterReport)| {
+        let mut case = Case::new();
+        change(case.report(OWNER));
+        let condition = Condition::of(&case.snapshot, case.connector());
+        assert_eq!(condition.message(), "");
+        (condition.note(), crate::health::problems(&case.snapshot, |_| true).len())
+    };
+    let assert_shown = |change, text: &str, problems: usize| {
+        let (note, found) = shown(change);
+        assert!(note.contains(text) && found == problems, "{note:?} with {found} problems");
+    };
+    assert_eq!(shown(|report| report.tally.feed.lag_ms = Some(1_999)), (String::new(), 0));
+    assert_shown(|report| report.tally.feed.lag_ms = Some(19_800), "lags by 20 s", 1);
+    assert_shown(|report| report.tally.feed.lacks_numbers = true, "twinfeed.dedup.sequence.field", 1);
+    assert_shown(|report| report.tally.feed.repeats_data = true, "twinfeed.dedup.mode=sequence", 0);
+    assert_shown(|report| report.tally.feed.ignores_pings = true, "twinfeed.websocket.ping.message", 0);
+    assert_shown(|report| report.lines.skew_ms = 1_500, "1.5 s behind the other", 0);
+}
+
+#[test]
 fn a_greeting_does_not_count_as_data() {
     let has_data = |change: fn(&mut WriterReport)| {
         let mut case = Case::new();

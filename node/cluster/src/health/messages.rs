@@ -69,6 +69,11 @@ impl Condition<'_> {
 
     /// Returns a notice that does not indicate a fault; may be empty.
     pub fn note(&self) -> String {
+        let notes = [self.first_note()].into_iter().chain(self.broken_clauses().map(|clause| clause.to_string()));
+        notes.filter(|note| !note.is_empty()).collect::<Vec<_>>().join("; ")
+    }
+
+    fn first_note(&self) -> String {
         if let Some(task) = self.tasks.iter().find(|task| !task.note.is_empty()) {
             return about(&self.tasks, task, &task.note);
         }
@@ -107,9 +112,14 @@ impl Condition<'_> {
         String::new()
     }
 
-    /// Returns the warnings of the open connections, such as a rejected symbol. The stream runs nevertheless, so they
-    /// are not part of [`Self::message`], which keeps a connector from being ready.
+    /// Returns the problems of the feed, such as a lag or a rejected symbol. The stream runs nevertheless, so they are not part
+    /// of [`Self::message`], which keeps a connector from being ready.
     fn feed_warning(&self) -> Option<String> {
+        let warnings: Vec<String> = self.connection_warning().into_iter().chain(self.feed_problems()).collect();
+        (!warnings.is_empty()).then(|| warnings.join("; "))
+    }
+
+    fn connection_warning(&self) -> Option<String> {
         let subscriptions = self.subscriptions();
         let connected = subscriptions.iter().filter_map(|it| Some((it, it.report.as_ref().filter(|it| it.connected)?)));
         let warnings: Vec<_> = connected.map(|(subscription, report)| (subscription, warning_of(report))).collect();

@@ -7,6 +7,7 @@
 mod condition;
 #[cfg(test)]
 pub(crate) mod condition_test;
+mod feed_findings;
 mod members;
 mod messages;
 mod mismatch;

@@ -1,0 +1,41 @@
+//! What the nodes have seen of a stream's feed that weakens the guarantee.
+
+use twinfeed_model::{
+    contract::{BrokenClause, LAG_SHOWN_MS_MIN, SKEW_MS_MAX},
+    report::WriterReport,
+    spec_keys::{DEDUP_SEQUENCE_FIELD, TIMESTAMP_FIELD},
+};
+
+use super::condition::Condition;
+
+impl Condition<'_> {
+    fn reports(&self) -> impl Iterator<Item = &WriterReport> {
+        self.stream.into_iter().flat_map(|stream| [stream.owner, stream.standby]).flatten()
+    }
+
+    /// Returns the problems that need an operator while they last.
+    pub(super) fn feed_problems(&self) -> Vec<String> {
+        let lag_ms = self.reports().filter_map(|report| report.tally.feed.lag_ms).max();
+        let lag = lag_ms.filter(|ms| *ms >= LAG_SHOWN_MS_MIN).map(|ms| BrokenClause::Lag { ms }.to_string());
+        let numbers = self.reports().any(|report| report.tally.feed.lacks_numbers).then(|| {
+            format!(
+                "no sequence number can be read, so missing messages are not reported; unless the feed is idle, check \
+                 that {DEDUP_SEQUENCE_FIELD} names a whole number below 2^64"
+            )
+        });
+        lag.into_iter().chain(numbers).collect()
+    }
+
+    /// Returns the clauses that the feed breaks by its nature. They are no fault of the stream.
+    pub(super) fn broken_clauses(&self) -> impl Iterator<Item = BrokenClause> {
+        let repeats = self.reports().any(|report| report.tally.feed.repeats_data);
+        let ignores_pings = self.reports().any(|report| report.tally.feed.ignores_pings);
+        let has_times = self.connector.config.contains_key(TIMESTAMP_FIELD);
+        // The skew is measured only between subscriptions that keep up with each other.
+        let skew_ms = self.owner().filter(|owner| owner.covered && !has_times).map(|owner| owner.lines.skew_ms);
+        let skew = skew_ms.filter(|ms| *ms > SKEW_MS_MAX).map(|ms| BrokenClause::Skew { ms });
+        [repeats.then_some(BrokenClause::RepeatedData), ignores_pings.then_some(BrokenClause::NoPongs), skew]
+            .into_iter()
+            .flatten()
+    }
+}
