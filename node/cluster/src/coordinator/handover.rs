@@ -15,10 +15,10 @@ use crate::{
     health::StreamHealth,
 };
 
-/// Connecting, subscribing and finding a position in the topic take two or three seconds.
+/// Connecting, subscribing, the allowance and finding a position in the topic take about six seconds.
 const WAIT_MS_MAX: u64 = 10_000;
 /// A stopping node waits ten seconds in total, and may have had to give up its role as owner first.
-const STOPPING_WAIT_MS_MAX: u64 = 6_000;
+const STOPPING_WAIT_MS_MAX: u64 = 7_000;
 /// A feed with fewer records per second writes too few within the timeout to find a position.
 const SLOW_PER_SECOND: f64 = 2.0;
 /// On a slow feed it is enough that both have been connected for this long: the new standby then has everything that
