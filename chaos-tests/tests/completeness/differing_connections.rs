@@ -45,13 +45,8 @@ pub(crate) fn huge_sequence_numbers() -> Result<()> {
     let cluster = TestCluster::start(3);
     let stream = Stream::flowing(&cluster, feed, SEQUENCE_MODE, ORDINARY_RATE)?;
     stream.exchange().publish(3, &[]);
-    let names_the_field = |text: &str| text.contains("twinfeed.dedup.sequence.field") || text.contains("/seq");
-    stream.wait_until("a gap, or a notice that names the field without usable numbers", || {
-        let has_event = stream
-            .events()
-            .is_ok_and(|events| events.iter().any(|event| event.kind == "gap" || names_the_field(&event.message)));
-        has_event
-            || stream.status().is_some_and(|status| names_the_field(&status.message) || names_the_field(&status.note))
+    stream.wait_until("a status that names the field without usable numbers", || {
+        stream.status().is_some_and(|status| status.note.contains("twinfeed.dedup.sequence.field"))
     })
 }
 

@@ -52,6 +52,11 @@ pub(crate) enum Condition {
     Silent,
     /// Pings are answered, and the message with this id is sent in place of each new one.
     Stuck(usize),
+    /// Pings are answered at once, and each message waits as long as has passed since `since_ms`, up to `lag_ms`.
+    Overloaded {
+        since_ms: u64,
+        lag_ms: u64,
+    },
     /// The server closes the connection after what it has queued.
     Closing,
     Reset,
@@ -69,6 +74,8 @@ pub(crate) struct FeedOptions {
     pub(crate) replayed: usize,
     /// Interval of heartbeats, which differ between connections.
     pub(crate) heartbeat_ms: Option<u64>,
+    /// Each message has the time at which it was published, in the field `at`.
+    pub(crate) has_timestamps: bool,
     /// Each message names its connection, so that no two copies are equal.
     pub(crate) names_connection: bool,
     /// A path delivers a symbol this many milliseconds late.
@@ -131,8 +138,12 @@ pub(crate) struct Connection {
 
 impl Connection {
     fn send(&self, delay_ms: u64, text: String) {
+        let queued_ms = match self.condition {
+            Condition::Overloaded { since_ms, lag_ms } => now_ms().saturating_sub(since_ms).min(lag_ms),
+            _ => 0,
+        };
         if self.is_open && self.condition != Condition::Silent {
-            self.socket.send_after(Duration::from_millis(delay_ms), text);
+            self.socket.send_after(Duration::from_millis(delay_ms + queued_ms), text);
         }
     }
 
@@ -235,9 +246,12 @@ impl Exchange {
     }
 
     fn text(&self, id: usize, connection: usize) -> String {
-        let Published { kind, symbol, number, .. } = &self.published[id];
+        let Published { kind, symbol, number, at_ms, .. } = &self.published[id];
         let sequence = self.options.sequence_offset + u128::from(*number);
         let mut text = format!(r#"{{"type":"{kind}","symbol":"{symbol}","n":{number},"seq":{sequence},"id":{id}"#);
+        if self.options.has_timestamps {
+            text += &format!(r#","at":{at_ms}"#);
+        }
         if self.options.names_connection {
             text += &format!(r#","connection":{connection}"#);
         }
@@ -288,7 +302,7 @@ impl Exchange {
         for connection in self.connections.iter_mut().filter(|connection| connection.path == path) {
             connection.condition = condition;
             connection.socket.set(match condition {
-                Condition::Healthy | Condition::Silent | Condition::Stuck(_) => Link::Up,
+                Condition::Healthy | Condition::Silent | Condition::Stuck(_) | Condition::Overloaded { .. } => Link::Up,
                 Condition::HalfOpen => Link::HalfOpen,
                 Condition::Stalled => Link::Stalled,
                 Condition::Closing => Link::Closing,

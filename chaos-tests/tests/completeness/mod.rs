@@ -3,10 +3,12 @@
 //! `TWINFEED_BIN_TWINFEED` selects the nodes of another build.
 
 mod books;
+mod captures;
 mod dead_connections;
 mod differing_connections;
 mod exchange;
 mod oracle;
+mod overloaded_servers;
 mod steady;
 mod stream;
 mod two_addresses;
@@ -52,6 +54,8 @@ const CI: &[Test] = &[
         differing_connections::huge_sequence_numbers,
     ),
     ("a_restart_right_after_correcting_a_failed_connector_loses_nothing", writing::restart_after_poison_message),
+    ("a_gap_contains_the_backlog_of_a_server_that_lags_by_4_s", || overloaded_servers::backlog_is_dropped(4)),
+    ("an_owner_that_renews_alone_reports_no_gap", overloaded_servers::renewal_without_standby),
     ("an_address_that_swallows_syns_does_not_delay_the_next", two_addresses::first_address_swallows_syns),
 ];
 
@@ -78,6 +82,12 @@ const FULL: &[Test] = &[
     ("a_burst_is_written_although_the_secondary_has_always_been_silent", || {
         dead_connections::burst_beside_silent_connection(Secondary)
     }),
+    ("a_gap_contains_the_backlog_of_a_server_that_lags_by_20_s", || overloaded_servers::backlog_is_dropped(20)),
+    ("a_primary_that_lags_by_20_s_causes_no_duplicate", || overloaded_servers::primary_lags(&[])),
+    ("a_primary_that_lags_by_20_s_causes_no_duplicate_with_timestamps", || {
+        overloaded_servers::primary_lags(overloaded_servers::TIMESTAMPS)
+    }),
+    ("kafka::a_replay_completes_a_transaction_that_was_committed_in_part", writing::replay_after_partial_commit),
     ("kafka::a_gap_contains_what_was_sent_after_a_close_while_reading_was_blocked", writing::closed_while_blocked),
     ("kafka::a_gap_contains_the_rest_of_a_transaction_that_was_committed_in_part", writing::kill_after_partial_commit),
     ("kafka::nodes_wait_for_the_cursor_while_the_broker_stalls", writing::cursor_read_from_stalled_broker),
@@ -89,5 +99,6 @@ const FULL: &[Test] = &[
 pub(crate) fn trials() -> Vec<Trial> {
     let ci = CI.iter().map(|(name, test)| Tier::Ci.trial(format!("completeness::{name}"), || None, *test));
     let full = FULL.iter().map(|(name, test)| Tier::Full.trial(format!("completeness::full::{name}"), || None, *test));
-    ci.chain(full).collect()
+    let name = "completeness::full::captures_are_exact_through_two_resets_and_two_kills";
+    ci.chain(full).chain([Tier::Full.trial(name, captures::missing, captures::two_resets_and_two_kills)]).collect()
 }

@@ -28,6 +28,7 @@ const KEYED: Keys<'static> = &[
     ("transforms.plain.type", "org.apache.kafka.connect.transforms.ExtractField$Key"),
     ("transforms.plain.field", "id"),
 ];
+const CURSOR: Keys<'static> = &[("twinfeed.cursor.field", "/id"), ("twinfeed.cursor.parameter", "cursor")];
 const SMALLEST_BUFFER: (&str, &str) = ("twinfeed.buffer.bytes.max", "1048576");
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -67,6 +68,22 @@ pub(crate) fn kill_after_partial_commit() -> Result<()> {
     stream.require(has_hole, "the fault is not proven: no transaction was committed in part")
 }
 
+/// The same, on a feed that replays from a cursor.
+pub(crate) fn replay_after_partial_commit() -> Result<()> {
+    let mut cluster = TestCluster::with_own_kafka(KafkaOptions::Own { proxied: true }, 3);
+    let keys = [KEYED, CURSOR, &[SINGLE, ("topic.creation.default.partitions", "4")]].concat();
+    let stream = Stream::flowing(&cluster, FeedOptions::trades(1), &keys, 200.0)?;
+    let status = commit_in_part(&stream, &cluster.kafka().proxies[0])?;
+    cluster.kill(&status.owner)?;
+    stream.wait_until("a transaction that is committed in part", || {
+        let last = stream.last_written().ok().flatten();
+        stream.compare().is_ok_and(|found| found.missing.first().is_some_and(|first| Some(first.id) < last))
+    })?;
+    cluster.kafka().proxies[0].release();
+    stream.wait_until("a new owner", || stream.status().is_some_and(|now| now.epoch > status.epoch))?;
+    stream.finish(Outcome::Exact).map(drop)
+}
+
 /// Holds the records of one partition back until the copy of an earlier commit request has been answered.
 fn commit_in_part(stream: &Stream, proxy: &KafkaProxy) -> Result<ConnectorStatus> {
     const ATTEMPTS_MAX: usize = 10;
@@ -93,8 +110,7 @@ fn commit_in_part(stream: &Stream, proxy: &KafkaProxy) -> Result<ConnectorStatus
 pub(crate) fn cursor_read_from_stalled_broker() -> Result<()> {
     const NODES: [&str; 3] = ["n1", "n2", "n3"];
     let mut cluster = TestCluster::with_own_kafka(KafkaOptions::Own { proxied: false }, NODES.len());
-    let keys = [("twinfeed.cursor.field", "/id"), ("twinfeed.cursor.parameter", "cursor")];
-    let stream = Stream::flowing(&cluster, FeedOptions::trades(1), &keys, ORDINARY_RATE)?;
+    let stream = Stream::flowing(&cluster, FeedOptions::trades(1), CURSOR, ORDINARY_RATE)?;
     for node in NODES {
         cluster.kill(node)?;
     }
