@@ -57,7 +57,6 @@ impl<P> Merge<P> {
         let aligning_ms = other
             .filter(|other| other.live && (member.joining().is_some() || other.joining().is_some()))
             .and_then(|other| Some(member.ready_ms()?.max(other.ready_ms()?)));
-        let next_ms = member.alive_ms + MARK_INTERVAL_MS;
         let wanted = [
             member.ready_ms(),
             expiry_ms,
@@ -66,9 +65,8 @@ impl<P> Merge<P> {
             other.and_then(|other| self.ledger.unjoined_from_ms(other.id)),
             other.and_then(|other| other.held.front()).map(|held| held.at_ms + late_ms),
             other.and_then(|other| other.suspects.last()).map(|suspect| suspect.at_ms + late_ms),
-            other.and_then(MergeInput::joining).and_then(|joining| joining.reference_silent_since_ms).map(|_| next_ms),
             aligning_ms,
-            aligning_ms.map(|_| next_ms),
+            aligning_ms.map(|_| member.alive_ms + MARK_INTERVAL_MS),
         ];
         wanted.into_iter().flatten().filter(|wanted_ms| *wanted_ms > member.alive_ms).min()
     }

@@ -115,11 +115,9 @@ impl<P> Merge<P> {
             return None;
         }
         let mut unanswered = self.unanswered(side, &comparison);
-        // A reference that has proven itself cannot lack what was sent before it took effect, or a preamble that it has outlived.
+        // A reference that has proven itself cannot lack what was sent before it took effect.
         if let Some(ready_ms) = other.proven_since_ms() {
-            let member = self.members[side.index()].as_ref()?;
-            let is_preamble = |at_ms: u64| member.is_subscribing(at_ms) && at_ms + SKEW_MS <= other.alive_ms;
-            unanswered.retain(|sample| sample.at_ms >= ready_ms && !is_preamble(sample.at_ms));
+            unanswered.retain(|sample| sample.at_ms >= ready_ms);
         }
         let first = unanswered.first()?;
         let last = unanswered.last()?;

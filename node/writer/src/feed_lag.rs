@@ -1,7 +1,7 @@
 //! How late a feed's messages arrive, judged by their own times (`twinfeed.timestamp.field`).
 //!
 //! An overloaded server may answer pings ahead of the messages that it has queued, so the answer proves nothing about them.
-//! [`ConnectionLag`] therefore dates a connection's `Alive` marks back to the own time of its newest message. Gaps, redundancy
+//! `ConnectionLag` therefore dates a connection's `Alive` marks back to the own time of its newest message. Gaps, redundancy
 //! and the expiry of copies all follow from the marks. Pure.
 
 use std::{fmt, sync::Arc};
