@@ -2,10 +2,10 @@
 //!
 //! The writer supplies frames and connection changes, takes batches and reports their commits; the relay carries the acks.
 //! `marks` feeds the ledger, which alone decides what is complete. The other modules only guess what to write:
-//! `joins` aligns a joining subscription, `handover` one that has overlapped with its predecessor, `switch` continues with one that cannot be aligned, `holding` holds back a possible
-//! preamble, `expiry` removes entries, `comparison` detects a side that is behind, `takeover` builds a merge from a retention,
-//! `delivery` joins feeds that replay or distribute their messages, `external` writes records from other sources, and `spill`
-//! evicts a backlog from memory. Nothing here blocks or does I/O.
+//! `joins` aligns a joining subscription, `handover` one that has overlapped with its predecessor, `switch` continues with one that cannot
+//! be aligned, `holding` holds back a possible preamble, `expiry` removes entries, `comparison` detects a side that is behind, `takeover`
+//! builds a merge from a retention, `delivery` joins feeds that replay or distribute their messages, `external` writes records from other
+//! sources, and `spill` evicts a backlog from memory. Nothing here blocks or does I/O.
 
 mod added;
 mod channels;
