@@ -38,6 +38,13 @@ fn timed(found: Result<StreamTail, Error>) -> Result<kafka::TimedTail, Error> {
     Ok(kafka::TimedTail { tail, complete_through_ms, cursors })
 }
 
+impl Target {
+    #[deprecated(note = "topics whose names have the same hash are told apart, so this always succeeds")]
+    pub fn check(&self) -> Result<(), String> {
+        Ok(())
+    }
+}
+
 impl crate::kafka::WarmProducer {
     #[deprecated(note = "renamed to `set_targets`")]
     pub fn aim(&self, targets: Vec<crate::kafka::Target>) {

@@ -63,9 +63,6 @@ pub(super) enum StartError {
         list(.errors, |error| format!("{}: {}", error.key, error.message))
     )]
     InvalidConfig { errors: Vec<FieldError> },
-    /// Two topics of the connector have the same tag; `why` names them.
-    #[error("{why}")]
-    TopicCollision { why: String },
     #[error(
         "twinfeed.websocket.message.bytes.max is {feed_bytes_max}, but messages between nodes are limited to \
          {relay_bytes_max} bytes, including {} for framing; lower it, or raise limits.internal_message_bytes_max on \
@@ -144,7 +141,6 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
     let calendar = spec.records.calendar().map(Arc::new);
     let dated = calendar.is_some().then(Arc::default);
     let target = kafka::Target { by_key, others, dated, ..kafka::Target::new(&spec.topic.name, stream.0) };
-    target.check().map_err(|why| StartError::TopicCollision { why })?;
     let feed = Arc::new(spec.feed);
     let url = match (role.line, &feed.secondary_url) {
         (UrlSide::Secondary, Some(url)) => url.clone(),

@@ -208,6 +208,7 @@ impl Conversion {
         let mut after = before.clone();
         let mut made = RecordsByPartition::new();
         let mut unwritten = SkippedMessages::default();
+        let mut first_numbers = BTreeMap::new();
         for record in records {
             let outcome = match (refused.get(&record.sequence), config.convert_message(record)) {
                 (Some(refusal), _) => Err(Fault::from(*refusal)),
@@ -232,19 +233,24 @@ impl Conversion {
             converted
                 .headers
                 .extend(self.marks.iter().filter(|_| !record.is_notice).flat_map(|marks| marks.headers(record)));
-            let partition = if *topic == *own.topic && converted.key.is_none() && choice.is_none() {
+            let is_own = *topic == *own.topic;
+            let first_number = if is_own {
+                0
+            } else {
+                *first_numbers.entry(Arc::clone(&topic)).or_insert_with(|| own.number_of(&topic, 0))
+            };
+            let partition = if is_own && converted.key.is_none() && choice.is_none() {
                 own.partition
             } else {
                 // The stream's own topic is created before its first write.
-                let tag = own.number_of(&topic, 0);
-                let count = partitions(&topic, (tag != 0 && !state.existing.contains(&tag)).then_some(config))?;
-                state.existing.insert(tag);
+                let count = partitions(&topic, (!is_own && !state.existing.contains(&first_number)).then_some(config))?;
+                state.existing.insert(first_number);
                 match &converted.key {
                     Some(key) => partition_of(key, count),
                     None => config.keyless_partition(choice, record, &topic, count)?,
                 }
             };
-            let number = own.number_of(&topic, partition);
+            let number = first_number + partition;
             let through = after.insert(number, record.sequence).unwrap_or(0);
             let converted = Some(Box::new(Converted { accounts_from: through + 1, ..converted }));
             let (_, records) = made.entry(number).or_insert_with(|| (own.at(&topic, partition), Vec::new()));

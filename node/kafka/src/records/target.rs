@@ -1,8 +1,11 @@
 //! The destination of a stream's records, and the numbers by which acks and tails identify its partitions. Pure.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// The destination and stream id of a stream's records. Keyless records go to `partition` by default.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -45,7 +48,34 @@ impl Target {
 
     fn number_elsewhere(&self, topic: &str, partition: i32) -> i32 {
         let is_dated = self.dated.is_some() && !self.others.iter().any(|other| other == topic);
-        if is_dated { first_dated(topic) + partition } else { tag(topic) << PARTITION_BITS | partition }
+        if is_dated { first_dated(topic) + partition } else { self.tag(topic) << PARTITION_BITS | partition }
+    }
+
+    /// Returns the tag of a topic other than the stream's own. This takes time in proportion to the number of topics.
+    fn tag(&self, topic: &str) -> i32 {
+        let hashed = hashed_tag(topic, 0);
+        if self.others.iter().any(|other| hashed_tag(other, 0) == hashed && other != topic) {
+            return self.tags().into_iter().find(|(_, other)| *other == topic).map_or(hashed, |(tag, _)| tag);
+        }
+        hashed
+    }
+
+    /// Returns the other topics by their tags. Topics with the same hash all give it up for an unused tag. So when one of
+    /// them is added or removed, the offsets of another become unknown, and are not taken for those of the wrong topic.
+    fn tags(&self) -> BTreeMap<i32, &str> {
+        let mut by_hash: BTreeMap<i32, BTreeSet<&str>> = BTreeMap::new();
+        for topic in self.others.iter() {
+            by_hash.entry(hashed_tag(topic, 0)).or_default().insert(topic);
+        }
+        let mut tags = BTreeMap::new();
+        for (hashed, topics) in &by_hash {
+            for topic in topics {
+                let is_unused = |tag: &i32| !by_hash.contains_key(tag) && !tags.contains_key(tag);
+                let unused = || (1..=u64::from(u16::MAX)).map(|seed| hashed_tag(topic, seed)).find(is_unused);
+                tags.insert((topics.len() > 1).then(unused).flatten().unwrap_or(*hashed), *topic);
+            }
+        }
+        tags
     }
 
     /// Returns the same stream's target for another topic and partition.
@@ -65,7 +95,11 @@ impl Target {
                 let (partition, topic) = candidates.filter(|(partition, _)| partition >> PARTITION_BITS == 0).min()?;
                 Some(self.at(topic, partition))
             }
-            _ => self.others.iter().find(|topic| tag(topic) == of).map(|topic| self.at(topic, partition)),
+            _ => {
+                let topic = self.others.iter().map(String::as_str).find(|topic| hashed_tag(topic, 0) == of);
+                let topic = topic.filter(|topic| self.tag(topic) == of).or_else(|| self.tags().remove(&of))?;
+                Some(self.at(topic, partition))
+            }
         }
     }
 
@@ -109,20 +143,6 @@ impl Target {
         }
         former.at_partition(number).map(|at| self.number_of(&at.topic, at.partition))
     }
-
-    /// Refuses topics whose tags collide, since acks could not tell them apart.
-    pub fn check(&self) -> Result<(), String> {
-        let mut seen = std::collections::BTreeMap::new();
-        for topic in self.others.iter() {
-            if let Some(other) = seen.insert(tag(topic), topic) {
-                return Err(format!(
-                    "the names of topics {other} and {topic} have the same hash, so one connector cannot write to both; \
-                     use another name for one of them"
-                ));
-            }
-        }
-        Ok(())
-    }
 }
 
 /// Returns the number of partition 0 of a time-based topic. These cannot be checked for collisions in advance, so they
@@ -131,7 +151,37 @@ fn first_dated(topic: &str) -> i32 {
     i32::MIN + (xxh3_64(topic.as_bytes()) % ((1 << 31) - (1 << PARTITION_BITS))) as i32
 }
 
-/// Returns a topic's tag. It is not persisted, but all nodes of a cluster must agree on it.
-fn tag(topic: &str) -> i32 {
-    (xxh3_64(topic.as_bytes()) & 0x7fff).max(1) as i32
+/// Returns a candidate for a topic's tag. Tags are not persisted, but all nodes of a cluster must agree on them.
+fn hashed_tag(topic: &str, seed: u64) -> i32 {
+    (xxh3_64_with_seed(topic.as_bytes(), seed) & 0x7fff).max(1) as i32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_others(others: impl IntoIterator<Item = String>) -> Target {
+        Target { others: others.into_iter().collect(), ..Target::new("own", 1) }
+    }
+
+    #[test]
+    fn each_of_a_thousand_topics_has_its_own_numbers_in_any_order() {
+        let names = || (0..1_000).map(|number| format!("prices-{number}"));
+        let (target, reversed) = (with_others(names()), with_others(names().rev()));
+        for topic in names() {
+            let number = target.number_of(&topic, 3);
+            assert_eq!(target.at_partition(number), Some(target.at(&topic, 3)));
+            assert_eq!(reversed.number_of(&topic, 3), number);
+        }
+    }
+
+    #[test]
+    fn a_topic_does_not_inherit_the_numbers_of_another_with_the_same_hash() {
+        let [first, second, third] = ["t-c639364d-0", "t-c639364d-19", "dead"].map(str::to_owned);
+        let before = with_others([second.clone(), third.clone()]);
+        let after = with_others([first, second.clone(), third.clone()]);
+        assert_eq!(after.at_partition(before.number_of(&second, 0)), None);
+        let released_tag = (xxh3_64(third.as_bytes()) & 0x7fff) as i32;
+        assert_eq!(after.number_of(&third, 0), released_tag << PARTITION_BITS);
+    }
 }
