@@ -43,7 +43,7 @@ struct FingerprintTally {
 }
 
 /// The occurrences of one value of the running sum: their count, and the first and last position in `joiner`.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 struct SumOccurrences {
     cuts: u32,
     first: usize,
@@ -82,14 +82,13 @@ pub(crate) fn find_cut(
         let start = usize::try_from(-offset).unwrap_or(0);
         let end = joiner.len().min(usize::try_from(ring.len() as i64 - offset).unwrap_or(0));
         let at = |position: usize| CleanCut { ring: ring_position(position, offset), joiner: position };
-        let (first, second) = rank_levels(joiner, ring, offset, start..end);
-        let is_sure = first.cuts >= CLEAN_CUTS_MIN && u64::from(first.cuts) * 2 >= u64::from(second.cuts) * 3;
         let equal = (start..end).rev().take_while(|position| joiner[*position] == ring[at(*position).ring]).last();
         let equal = equal.filter(|from| votes.iter().filter(|vote| *vote >= from).count() >= VOTES_MIN);
-        let sure = is_sure.then(|| CommonRun { first: at(first.first), last: at(first.last), is_sure });
-        let equal = equal.map(|from| CommonRun { first: at(from), last: at(end - 1), is_sure: false });
-        let weight = |run: CommonRun| (if run.is_sure { first.cuts as usize } else { run.frames() }, run);
-        let run = sure.into_iter().chain(equal).find(|run| counts(run)).map(weight);
+        let sure = dominant_levels(joiner, ring, offset, start..end).into_iter().map(|level| {
+            (level.cuts as usize, CommonRun { first: at(level.first), last: at(level.last), is_sure: true })
+        });
+        let equal = equal.map(|from| (end - from, CommonRun { first: at(from), last: at(end - 1), is_sure: false }));
+        let run = sure.chain(equal).find(|(_, run)| counts(run));
         best = best.into_iter().chain(run).min_by_key(|(weight, _)| std::cmp::Reverse(*weight));
     }
     best.map(|(_, CommonRun { last, .. })| CleanCut { ring: last.ring + 1, joiner: last.joiner + 1 })
@@ -261,13 +260,17 @@ fn elect_offsets(joiner: &[Fingerprint], ring: &[Fingerprint]) -> Vec<(i64, Vec<
     offsets
 }
 
-/// Returns the two most frequent values of the running sum along an offset.
-fn rank_levels(
+/// Returns the values of the running sum along an offset that mark clean cuts, most frequent first. Such a value is
+/// frequent, and clearly more so than any value that it alternates with.
+///
+/// A message that only one connection gets, such as a numbered heartbeat, changes the sum for good. The values before
+/// and after it do not alternate, so they do not compete.
+fn dominant_levels(
     joiner: &[Fingerprint],
     ring: &[Fingerprint],
     offset: i64,
     overlap: Range<usize>,
-) -> (SumOccurrences, SumOccurrences) {
+) -> Vec<SumOccurrences> {
     let mut levels: HashMap<u128, SumOccurrences, BuildFoldingHasher> = HashMap::default();
     let mut sum = 0_u128;
     for position in overlap {
@@ -277,17 +280,15 @@ fn rank_levels(
         level.cuts += 1;
         level.last = position;
     }
-    let mut first = SumOccurrences::default();
-    let mut second = SumOccurrences::default();
-    for level in levels.into_values() {
-        if (level.cuts, level.last) > (first.cuts, first.last) {
-            second = first;
-            first = level;
-        } else if (level.cuts, level.last) > (second.cuts, second.last) {
-            second = level;
-        }
-    }
-    (first, second)
+    let rivals = |level: &SumOccurrences, cuts: u32| u64::from(level.cuts) * 3 > u64::from(cuts) * 2;
+    let mut levels: Vec<SumOccurrences> = levels.into_values().filter(|level| rivals(level, CLEAN_CUTS_MIN)).collect();
+    levels.sort_unstable_by_key(|level| std::cmp::Reverse((level.cuts, level.last)));
+    let is_dominant = |level: &&SumOccurrences| {
+        let alternates = |other: &&SumOccurrences| other.first < level.last && level.first < other.last;
+        let mut others = levels.iter().filter(|other| other.first != level.first).filter(alternates);
+        level.cuts >= CLEAN_CUTS_MIN && !others.any(|other| rivals(other, level.cuts))
+    };
+    levels.iter().filter(is_dominant).copied().collect()
 }
 
 #[cfg(test)]

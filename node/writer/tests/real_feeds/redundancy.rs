@@ -51,3 +51,20 @@ fn ninety_nine_percent_are_redundant_within_ten_messages_or_nine_seconds() {
     println!("{late} of {} were late; p50 {p50} ms, p99 {p99} ms", times_ms.len());
     assert!(100 * late <= times_ms.len());
 }
+
+/// The frames of the allowance contain several heartbeats, which divide them into equally long runs.
+#[test]
+fn a_busy_feed_with_heartbeats_for_each_connection_is_redundant_in_time() {
+    for (seed, per_second) in (0..).zip([300.0, 700.0, 2_000.0, 4_000.0]) {
+        for every_ms in [500, 1_000] {
+            let feed = Feed { heartbeats: Heartbeats::Unique { every_ms }, ..Feed::plain(per_second) };
+            let mut cluster = Cluster::new(feed, seed);
+            cluster.create(5);
+            let created = time_redundancy(&mut cluster);
+            cluster.restart_standby();
+            for (took_ms, is_in_time) in [created, time_redundancy(&mut cluster)] {
+                assert!(is_in_time, "{took_ms} ms at {per_second}/s with a heartbeat every {every_ms} ms");
+            }
+        }
+    }
+}
