@@ -48,7 +48,7 @@ pub(crate) enum ConnectionStep {
 pub(crate) struct Client {
     marks: MarkSource,
     pinged_ms: u64,
-    heard_ms: u64,
+    received_ms: u64,
     /// Set while the connection overlaps with its predecessor: what it has read.
     set_aside: Option<Vec<Read>>,
 }
@@ -91,7 +91,7 @@ impl Cluster {
 
     fn accept(&mut self, node: usize, socket: u64, set_aside: Option<Vec<Read>>) {
         let now_ms = self.now().us / 1_000;
-        let client = Client { marks: MarkSource::default(), pinged_ms: now_ms, heard_ms: now_ms, set_aside };
+        let client = Client { marks: MarkSource::default(), pinged_ms: now_ms, received_ms: now_ms, set_aside };
         let has_started = vec![false; self.server.feed.symbols];
         let connection =
             Connection { node, has_started, overload: None, health: Health::Good, last_arrival_us: 0, client };
@@ -281,7 +281,7 @@ impl Cluster {
         let now_ms = now.us / 1_000;
         let Some(Connection { node, client, .. }) = self.server.connections.get_mut(&subscription) else { return };
         let node = *node;
-        client.heard_ms = now_ms;
+        client.received_ms = now_ms;
         client.marks.data_received(now_ms);
         client.marks.socket_emptied();
         let mut read = Vec::new();
@@ -318,7 +318,7 @@ impl Cluster {
         let now_ms = self.now().us / 1_000;
         let Some(socket) = self.nodes[node].socket else { return };
         let Some(Connection { client, .. }) = self.connection_of(node) else { return };
-        if now_ms >= client.heard_ms + PING_INTERVAL_MS + PONG_TIMEOUT_MS {
+        if now_ms >= client.received_ms + PING_INTERVAL_MS + PONG_TIMEOUT_MS {
             return self.disconnect(node);
         }
         if is_ping_requested {
