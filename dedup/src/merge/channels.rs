@@ -21,17 +21,18 @@ type Fingerprints = HashSet<Fingerprint, BuildFoldingHasher>;
 
 impl<P> Merge<P> {
     /// Aligns subscriptions that have no clean cut: one lacks a channel, or they deliver their channels in different orders.
-    pub(super) fn find_unordered_cut(&mut self, side: Side) -> Option<Alignment> {
-        self.find_lacking_cut(side).or_else(|| self.find_distinct_cut(side))
+    /// Only frames since `from_ms` are compared, when both had all their channels.
+    pub(super) fn find_unordered_cut(&mut self, side: Side, from_ms: u64) -> Option<Alignment> {
+        self.find_lacking_cut(side, from_ms).or_else(|| self.find_distinct_cut(side, from_ms))
     }
 
-    fn find_distinct_cut(&self, side: Side) -> Option<Alignment> {
+    fn find_distinct_cut(&self, side: Side, from_ms: u64) -> Option<Alignment> {
         let with = self.compare_with(side, ReferenceSource::Other)?;
 
         let found = cut_of_distinct(&with.joiner, &with.reference, |joining, past| {
             joining.at_ms.abs_diff(past.at_ms) <= self.options.span_ms
                 && !joining.may_share_preamble(past.index)
-                && joining.at_ms.min(past.at_ms) >= self.subscribing_until_ms()
+                && joining.at_ms.min(past.at_ms) >= from_ms
         })?;
         // Equal bytes are proof enough here, so every entry that the settled frames do not match stays open.
         let settled: Fingerprints = with.joiner[..found.settled.joiner].iter().map(|it| it.fingerprint).collect();
@@ -55,7 +56,7 @@ impl<P> Merge<P> {
 
     /// Aligns on the common messages. In a backlog, or behind a process that was frozen, the missing messages may only be late, so
     /// the difference has to last.
-    fn find_lacking_cut(&mut self, side: Side) -> Option<Alignment> {
+    fn find_lacking_cut(&mut self, side: Side, from_ms: u64) -> Option<Alignment> {
         let with = self.compare_with(side, ReferenceSource::Other)?;
         let [joiner, ring]: [Vec<_>; 2] =
             [&with.joiner, &with.reference].map(|list| list.iter().map(|s| s.fingerprint).collect());
@@ -67,7 +68,7 @@ impl<P> Merge<P> {
         let is_steady = |anchor: CleanCut, last: CleanCut| {
             lag_ms(anchor).abs_diff(lag_ms(last)) <= SKEW_MS
                 && !with.joiner[anchor.joiner].may_share_preamble(with.reference[anchor.ring].index)
-                && at_ms(anchor.joiner) >= self.subscribing_until_ms()
+                && at_ms(anchor.joiner) >= from_ms
         };
         let found = find_cut_of_lacking(&joiner, &ring, self.options.interleave_frames_max, lasts, is_steady);
         // A fast feed's buffer covers less than that time, so measure from the first detection.

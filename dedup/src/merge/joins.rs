@@ -154,7 +154,7 @@ impl<P> Merge<P> {
             None => None,
         };
         let found = by_content.or_else(|| self.find_quiet_cut(side, &other));
-        found.or_else(|| Some(Alignment { is_live: true, ..self.find_unordered_cut(side)? }))
+        found.or_else(|| Some(Alignment { is_live: true, ..self.find_unordered_cut(side, from_ms)? }))
     }
 
     /// Returns the time until which a live subscription may lack channels, whose snapshots are then yet to come.
@@ -192,10 +192,15 @@ impl<P> Merge<P> {
         let preamble = comparison.reference.iter().take_while(|past| Some(past.at_ms) < other.ready_ms()).last();
         let last = last.filter(|sample| preamble.is_none_or(|past| sample.at_ms > past.at_ms + SKEW_MS));
         let missing = last.filter(|sample| self.written_kinds.lacks(sample.shape)).map(|sample| sample.fingerprint);
-        // The reference cannot account for the newest control messages yet, so they are held like any later ones.
-        let is_accounted_for = |sample: &FrameSample| !other.has_marks || sample.at_ms + SKEW_MS <= other.alive_ms;
-        let end =
-            CleanCut { ring: comparison.reference.len(), joiner: comparison.joiner.partition_point(is_accounted_for) };
+        // The newest frames may be data that resembles control messages. Until the other side can account for them, they are
+        // treated like any later ones.
+        let accounted_for = |samples: &[FrameSample], by: &MergeInput<P>| {
+            samples.partition_point(|sample| !by.has_marks || sample.at_ms + SKEW_MS <= by.alive_ms)
+        };
+        let end = CleanCut {
+            ring: accounted_for(&comparison.reference, member),
+            joiner: accounted_for(&comparison.joiner, other),
+        };
         Some(Alignment { trust: Trust::assumed(), missing: missing.collect(), ..comparison.at(end) })
     }
 
