@@ -16,6 +16,8 @@ use crate::{Confirmation, SubscriptionId};
 pub(crate) const SKEW_MS: u64 = 500;
 /// A server is assumed to act on a subscription message within this time of reading or acknowledging it.
 pub(crate) const ALLOWANCE_MS: u64 = 4_000;
+/// How long a proven claim waits for an older one to cover the period before it. This exceeds the default timeout of a connection.
+const UNDECIDED_MS_MAX: u64 = 30_000;
 
 impl Confirmation {
     /// Returns how long after its `Subscribed` mark a subscription has taken effect at the latest. That is the same for
@@ -273,9 +275,12 @@ impl Ledger {
                 continue;
             }
             self.is_interrupted = !continuing().any(Claim::may_grow);
-            let proven = self.claims.iter().filter(|claim| claim.through_ms >= claim.begins_ms());
+            // A subscription that never aligns keeps its frames undecided, and must not postpone the report for ever.
+            let wait_ms = if self.is_interrupted { 0 } else { UNDECIDED_MS_MAX };
+            let proven =
+                self.claims.iter().filter(|claim| claim.through_ms >= claim.begins_ms().saturating_add(wait_ms));
             let next = proven.map(|claim| (claim.begins_ms(), claim.id)).filter(|(ms, _)| *ms > through_ms).min();
-            let Some((from_ms, id)) = next.filter(|_| self.is_interrupted) else { break };
+            let Some((from_ms, id)) = next else { break };
             self.through_ms = Some(through_ms);
             self.report(from_ms, Some(id), position.assigned);
             self.close_report();

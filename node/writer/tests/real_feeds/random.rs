@@ -20,6 +20,7 @@ const SINGLE_REGRESSIONS: &[u64] = &[
     21318, 21915, 22131, 22573, 23121, 24877, 25037, 25059, 27051, 104429, 109530, 241130, 295925,
 ];
 const SINGLE_INSIDE_REGRESSIONS: &[u64] = &[1002417, 1003265, 1005860, 1008842, 3002299, 3010978, 3021380, 3027427];
+const ANY_INSIDE_REGRESSIONS: &[u64] = &[4014541];
 const ANY_REGRESSIONS: &[u64] =
     &[1269, 2885, 10369, 10941, 11004, 12191, 12198, 12662, 12895, 13279, 15024, 16460, 16925, 17602, 22889, 100916];
 
@@ -128,6 +129,10 @@ fn seeds_that_have_exposed_a_defect_pass() {
     for seed in SINGLE_INSIDE_REGRESSIONS {
         let verdict = run(*seed, Mode::Single, InsideContract, |_| {}).verdict;
         assert!(verdict.is_exact(), "single_faults_inside fails with {seed}: {verdict:?}");
+    }
+    for seed in ANY_INSIDE_REGRESSIONS {
+        let verdict = run(*seed, Mode::Any, InsideContract, |_| {}).verdict;
+        assert!(is_reported(&verdict), "any_faults_inside fails with {seed}: {verdict:?}");
     }
 }
 
