@@ -21,8 +21,8 @@ use crate::harness::{
 };
 
 const NODES: usize = 3;
-/// A load whose stream takes longer than this to start counts as not sustained.
-const SETTLE_MAX: Duration = Duration::from_secs(10);
+/// A load whose stream takes longer than this to start counts as not sustained. It includes a subscription's allowance of 4 s.
+const SETTLE_MAX: Duration = Duration::from_secs(10 + 4);
 /// Timeout for a deleted connector to write its backlog, before the next load starts.
 const GONE_MAX: Duration = Duration::from_secs(30);
 const WARM_UP: Duration = Duration::from_secs(1);
