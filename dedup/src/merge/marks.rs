@@ -150,11 +150,17 @@ impl<P> Merge<P> {
 
     /// Tells the ledger which frames have been decided. Must not be called while frames are between two buffers.
     pub(super) fn update_ledger(&mut self) {
-        for member in self.members.iter_mut().flatten() {
+        for side in Side::BOTH {
+            // The marks of a subscription that seems silent wait until that is settled.
+            let seems_silent =
+                self.joining(side.other()).is_some_and(|other| other.reference_silent_since_ms.is_some());
+            let Some(member) = &mut self.members[side.index()] else { continue };
             if let Some((frames, at_ms)) = member.presumed_alive.take() {
                 self.ledger.alive(member.id, frames, at_ms);
             }
-            self.ledger.decided(member.id, member.decided_frames());
+            if !seems_silent {
+                self.ledger.decided(member.id, member.decided_frames());
+            }
         }
         self.ledger.update(self.position());
         self.ledger.committed(self.queue.committed());

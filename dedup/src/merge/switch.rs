@@ -140,6 +140,9 @@ impl<P> Merge<P> {
         if let Some(guess) = self.guess(8) {
             return !has_reference && guess == 0;
         }
+        if self.may_only_replay(side) {
+            return false;
+        }
         let ready_ms = self.members[side.index()].as_ref().and_then(MergeInput::ready_ms);
         let Some(MergeInput { stage: AlignmentState::Joining(joining), live, .. }) = &mut self.members[side.index()]
         else {
@@ -164,6 +167,16 @@ impl<P> Merge<P> {
         // A subscription that fell behind starts with frames that are already written, so wait for the end of its backlog.
         let wait_ms = if joining.lags { self.options.span_ms } else { self.options.fiat_wait_ms };
         is_started && now_ms >= joining.no_reference_since_ms.get_or_insert(now_ms).saturating_add(wait_ms)
+    }
+
+    /// Returns whether the frames that make the reference seem silent may be a replay, which a server sends for each
+    /// symbol as it starts. The feed may then be quiet, and a switch would lose the symbols that have not started yet.
+    fn may_only_replay(&self, side: Side) -> bool {
+        let member = self.members[side.index()].as_ref();
+        let subscribing = member.filter(|member| member.live && member.is_subscribing(self.now_ms));
+        subscribing.and_then(MergeInput::joining).is_some_and(|joining| {
+            joining.reference_silent_since_ms.is_some() && joining.received() <= PREAMBLE_FRAMES_MAX
+        })
     }
 
     /// Makes the joining subscription the one that is written.
