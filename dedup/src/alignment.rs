@@ -280,13 +280,15 @@ fn dominant_levels(
         level.cuts += 1;
         level.last = position;
     }
-    let rivals = |level: &SumOccurrences, cuts: u32| u64::from(level.cuts) * 3 > u64::from(cuts) * 2;
-    let mut levels: Vec<SumOccurrences> = levels.into_values().filter(|level| rivals(level, CLEAN_CUTS_MIN)).collect();
+    // A value competes with another if it has more than two thirds as many cuts.
+    let competes = |level: &SumOccurrences, cuts: u32| u64::from(level.cuts) * 3 > u64::from(cuts) * 2;
+    let mut levels: Vec<SumOccurrences> =
+        levels.into_values().filter(|level| competes(level, CLEAN_CUTS_MIN)).collect();
     levels.sort_unstable_by_key(|level| std::cmp::Reverse((level.cuts, level.last)));
     let is_dominant = |level: &&SumOccurrences| {
         let alternates = |other: &&SumOccurrences| other.first < level.last && level.first < other.last;
         let mut others = levels.iter().filter(|other| other.first != level.first).filter(alternates);
-        level.cuts >= CLEAN_CUTS_MIN && !others.any(|other| rivals(other, level.cuts))
+        level.cuts >= CLEAN_CUTS_MIN && !others.any(|other| competes(other, level.cuts))
     };
     levels.iter().filter(is_dominant).copied().collect()
 }

@@ -39,7 +39,7 @@ fn timed(found: Result<StreamTail, Error>) -> Result<kafka::TimedTail, Error> {
 }
 
 impl Target {
-    #[deprecated(note = "topics whose names have the same hash are told apart, so this always succeeds")]
+    #[deprecated(note = "every topic has a unique tag, so this always succeeds")]
     pub fn check(&self) -> Result<(), String> {
         Ok(())
     }
