@@ -4,7 +4,7 @@
 //! `ConnectionLag` therefore dates a connection's `Alive` marks back to the own time of its newest message. Gaps, redundancy
 //! and the expiry of copies all follow from the marks. Pure.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, panic::RefUnwindSafe, sync::Arc};
 
 use twinfeed_dedup::{Mark, Shape};
 
@@ -30,14 +30,15 @@ const KINDS_MAX: usize = 128;
 /// A kind of message holds the marks back for this long after its last sample, because it may lag while others do not.
 const KIND_LAGS_FOR_MS: u64 = 3_000;
 
-type ReadTime = dyn Fn(&[u8]) -> Option<u64> + Send + Sync;
+/// `Writer` and `Fact` hold one, and their released auto traits include `UnwindSafe`.
+type ReadTime = dyn Fn(&[u8]) -> Option<u64> + Send + Sync + RefUnwindSafe;
 
 /// Reads a message's own time, in Unix milliseconds.
 #[derive(Clone)]
 pub struct EventTimeReader(Arc<ReadTime>);
 
 impl EventTimeReader {
-    pub fn new(read: impl Fn(&[u8]) -> Option<u64> + Send + Sync + 'static) -> Self {
+    pub fn new(read: impl Fn(&[u8]) -> Option<u64> + Send + Sync + RefUnwindSafe + 'static) -> Self {
         Self(Arc::new(read))
     }
 }
