@@ -294,14 +294,18 @@ impl Ledger {
         }
     }
 
-    /// Reports the rest of an open gap as soon as its end is known. Until then, extends it while records are written.
+    /// Reports the rest of an open gap as soon as its end is known. Until then, extends it while records are written. The end is
+    /// not known while a subscription is distrusted, and a frame that it discards extends the gap too.
     fn report_rest(&mut self, position: Position) {
-        let followers = self.claims.iter().filter(|claim| claim.follows_report && claim.may_grow());
-        let Some((from_ms, id)) = followers.map(|claim| (claim.begins_ms(), claim.id)).min() else { return };
+        let goes_on = |claim: &Claim| claim.may_grow() || claim.is_void && !claim.is_closed;
+        let followers = self.claims.iter().filter(|claim| claim.follows_report && goes_on(claim));
+        let gap_end_ms = |claim: &Claim| if claim.is_void { u64::MAX } else { claim.begins_ms() };
+        let Some((from_ms, id)) = followers.map(|claim| (gap_end_ms(claim), claim.id)).min() else { return };
         let is_overdue = self.reported_ms.is_some_and(|reported_ms| reported_ms + ALLOWANCE_MS <= position.now_ms);
+        let has_discarded = |claim: &Claim| claim.is_void && Some(claim.discarded_until_ms) > self.reported_ms;
         if from_ms < u64::MAX {
             self.report(from_ms, Some(id), position.assigned);
-        } else if is_overdue && position.assigned > self.reported_sequence {
+        } else if is_overdue && (position.assigned > self.reported_sequence || self.claims.iter().any(has_discarded)) {
             self.report(position.now_ms, Some(id), position.assigned);
         }
     }

@@ -77,3 +77,20 @@ fn a_gap_whose_end_is_unknown_is_extended_while_records_are_written() {
     }
     assert_eq!(bounds(&mut ledger), [(1_000, 2_000), (2_000, 6_000)]);
 }
+
+#[test]
+fn a_gap_grows_while_only_a_distrusted_subscription_delivers() {
+    let mut ledger = begun();
+    ledger.distrust(FIRST, 1_000);
+    ledger.update(Position { now_ms: 2_000, assigned: 0 });
+    ledger.before_writing(Some(FIRST), Position { now_ms: 2_000, assigned: 0 });
+    ledger.update(Position { now_ms: 6_000, assigned: 1 });
+    assert_eq!(bounds(&mut ledger), [(1_000, 2_000), (2_000, 6_000)]);
+
+    ledger.update(Position { now_ms: 10_000, assigned: 1 });
+    assert_eq!(bounds(&mut ledger), [], "nothing has arrived since");
+
+    ledger.discarded(FIRST, 11_000);
+    ledger.update(Position { now_ms: 11_000, assigned: 1 });
+    assert_eq!(bounds(&mut ledger), [(6_000, 11_000)]);
+}

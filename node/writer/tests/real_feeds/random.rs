@@ -150,6 +150,8 @@ fn guessing(seed: u64, bug: Option<twinfeed_dedup::LedgerBug>) -> Run {
 #[test]
 fn each_guess_may_be_wrong_without_an_unreported_loss() {
     check("each_guess", |seed| guessing(seed, None), is_reported);
+    // In this run, both subscriptions stay distrusted until the feed ends.
+    assert!(is_reported(&guessing(6023766, None).verdict));
 }
 
 #[cfg(feature = "faults")]
