@@ -61,15 +61,21 @@ fn a_column_that_follows_the_zone_of_the_server_loses_no_row() {
     });
 }
 
+/// Returns a POSIX time zone whose summer time is 6 s ahead, and has lasted for half a year at this time.
+fn zone_whose_summer_time_ends_at(at: jiff::Timestamp) -> String {
+    let end = at.to_zoned(jiff::tz::TimeZone::fixed(jiff::tz::offset(-5)));
+    let start = (end.day_of_year() + 180) % 360;
+    // PostgreSQL refuses a zone whose offset was not a whole minute when the year 2000 began, which was 19:00 on day 365 here.
+    let covers_new_year = start >= end.day_of_year() || (end.day_of_year(), end.hour()) >= (365, 19);
+    let (offsets, end) =
+        if covers_new_year { ("STD5:00:06DST5", end) } else { ("STD5DST4:59:54", &end + Duration::from_secs(6)) };
+    format!("{offsets},{start}/0,{}/{}", end.day_of_year() - 1, end.strftime("%H:%M:%S"))
+}
+
 #[test]
 fn no_row_is_lost_when_the_summer_time_of_the_server_ends() {
     each(SERVERS, |db| {
-        // Summer time is 6 s ahead here, and ends in 12 s.
-        let now = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::fixed(jiff::tz::offset(-5)));
-        let end = &now + Duration::from_secs(12 + 6);
-        let day = end.day_of_year() - 1;
-        let start = (end.day_of_year() + 180) % 360;
-        let zone = format!("STD5DST4:59:54,{start}/0,{day}/{}", end.strftime("%H:%M:%S"));
+        let zone = zone_whose_summer_time_ends_at(jiff::Timestamp::now() + Duration::from_secs(12));
         in_zone(db, &zone, |site, set_zone| {
             create(site, "a");
             assert_all_arrive(site, &mut site.run(BY_TIME), set_zone, "CURRENT_TIMESTAMP", 100);
