@@ -126,6 +126,12 @@ impl<P> Merge<P> {
         self.ledger.complete_through_ms()
     }
 
+    /// Returns whether no subscription can continue the complete period, so that a gap is open.
+    #[doc(hidden)]
+    pub fn is_interrupted(&self) -> bool {
+        self.ledger.is_interrupted()
+    }
+
     /// Takes the gaps since the last call. [`Notice::AlignedByFiat`] reports the same gaps in less detail.
     pub fn take_gaps(&mut self) -> Vec<Gap> {
         std::mem::take(&mut self.gaps)

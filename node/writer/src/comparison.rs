@@ -4,7 +4,7 @@
 //! Pure, and only a diagnostic: nothing that is written depends on it. `sampler` chooses the messages; the admin
 //! API shows the result.
 
-mod leaves;
+pub(crate) mod leaves;
 pub(crate) mod sampler;
 
 pub use crate::deprecated::comparison::*;

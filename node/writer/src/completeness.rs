@@ -3,6 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::history::GapRecord;
+
 /// The reason why messages may be missing. Persisted in records: never rename a variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -22,9 +24,21 @@ pub enum GapCause {
     RecordRejected,
     /// Kafka has lost committed records.
     KafkaLostRecords,
+    /// The server refused a symbol, and no other subscription had it.
+    SymbolRefused = 8,
+    /// The numbers of a book's updates have a hole.
+    MissingUpdates = 9,
     /// A cause that this release does not know.
     #[serde(other)]
-    Unknown,
+    Unknown = 7,
+}
+
+impl GapCause {
+    /// Returns the name that records have for it.
+    #[doc(hidden)]
+    pub fn name(self) -> String {
+        serde_json::to_value(self).ok().and_then(|name| Some(name.as_str()?.to_owned())).unwrap_or_default()
+    }
 }
 
 /// A period in which messages may be missing, in Unix milliseconds. Persisted in records: never rename a field.
@@ -43,6 +57,12 @@ impl ReportedGap {
     /// Creates a gap that has not been filled.
     pub fn new(from_ms: u64, to_ms: u64, cause: GapCause) -> Self {
         Self { from_ms, to_ms, cause, filled: false }
+    }
+
+    /// Returns all that this entry says as a record of the checkpoint topic.
+    #[doc(hidden)]
+    pub fn record(self) -> GapRecord {
+        GapRecord { filled: self.filled, ..GapRecord::new(self.from_ms, self.to_ms, self.cause) }
     }
 }
 

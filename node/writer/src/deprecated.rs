@@ -1,6 +1,17 @@
-//! Released names of public items that have since been renamed. Nothing in this workspace uses them.
+//! Released items that have since been renamed or replaced. The daemon uses none of them.
 //!
 //! A type alias cannot stand for a trait, a function, a constructor or an imported variant, so such items are re-exported.
+#![allow(deprecated, reason = "these items are made of each other")]
+
+mod adapters;
+mod types;
+
+pub(crate) use adapters::Released;
+pub use types::{BackfillRange, Fact, Input, OrderSettings, Output, RelayMessage, Relayed, StreamSettings};
+
+pub(crate) mod frame {
+    pub use super::types::FeedEvent;
+}
 
 #[deprecated(note = "renamed to `AssignedRole`")]
 pub use crate::AssignedRole as Assigned;

@@ -4,11 +4,9 @@
 //! `ConnectionLag` therefore dates a connection's `Alive` marks back to the own time of its newest message. Gaps, redundancy
 //! and the expiry of copies all follow from the marks. Pure.
 
-use std::{fmt, panic::RefUnwindSafe, sync::Arc};
-
 use twinfeed_dedup::{Mark, Shape};
 
-use crate::{frame::Frame, io::Now};
+use crate::{frame::Frame, io::Now, reader::Reader};
 
 /// Every connection gets a message within this time anyway.
 const TIMELY_MS: u64 = 500;
@@ -30,24 +28,8 @@ const KINDS_MAX: usize = 128;
 /// A kind of message holds the marks back for this long after its last sample, because it may lag while others do not.
 const KIND_LAGS_FOR_MS: u64 = 3_000;
 
-/// `Writer` and `Fact` hold one, and their released auto traits include `UnwindSafe`.
-type ReadTime = dyn Fn(&[u8]) -> Option<u64> + Send + Sync + RefUnwindSafe;
-
 /// Reads a message's own time, in Unix milliseconds.
-#[derive(Clone)]
-pub struct EventTimeReader(Arc<ReadTime>);
-
-impl EventTimeReader {
-    pub fn new(read: impl Fn(&[u8]) -> Option<u64> + Send + Sync + RefUnwindSafe + 'static) -> Self {
-        Self(Arc::new(read))
-    }
-}
-
-impl fmt::Debug for EventTimeReader {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("EventTimeReader")
-    }
-}
+pub type EventTimeReader = Reader<Option<u64>>;
 
 /// A sampled message.
 #[derive(Debug, Clone, Copy)]
@@ -101,7 +83,8 @@ impl ConnectionLag {
             return None;
         }
         self.next_sample_ms = now.ms() + SAMPLE_EVERY_MS;
-        let found = frames.iter().rev().take(SEARCHED_MAX).find_map(|frame| Some((frame, reader.0(&frame.payload)?)));
+        let found =
+            frames.iter().rev().take(SEARCHED_MAX).find_map(|frame| Some((frame, reader.read(&frame.payload)?)));
         let Some((frame, own_ms)) = found else {
             self.unusable = self.unusable.saturating_add(1);
             return None;

@@ -1,6 +1,11 @@
 //! WebSocket frames as received from a feed, and the events of a feed session.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use twinfeed_dedup::Mark;
+
+pub use crate::deprecated::frame::*;
 
 /// The wire kind of a WebSocket data frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -69,8 +74,9 @@ impl EndKind {
 }
 
 /// An event of a feed session, delivered to its writer in order. `subscription` is a new random id per connection.
+#[doc(hidden)]
 #[derive(Debug)]
-pub enum FeedEvent {
+pub enum SubscriptionEvent {
     /// Connected and subscribed, or data arrived before all subscription messages were sent; `connect_ms` after dialling.
     Opened { subscription: u64, connect_ms: u64 },
     /// Frames of the live subscription in order; never empty, and no keep-alive among them.
@@ -81,14 +87,19 @@ pub enum FeedEvent {
     ConnectFailed { kind: EndKind, reason: String, attempt: u32, retry_in_ms: u64 },
     /// The final event: reconnecting is disabled or its attempts are used up. The connector has failed.
     GaveUp { reason: String },
+    /// A mark of the open subscription. It follows every frame that was read before its proof. Its time is on the clock of
+    /// [`Now::us`](crate::Now::us), in milliseconds.
+    Marked { subscription: u64, mark: Mark },
+    /// The symbols that the server refuses on the open connection have changed to these.
+    Refused { symbols: Vec<Arc<str>> },
 }
 
-impl FeedEvent {
+impl SubscriptionEvent {
     /// Returns its size in memory.
     pub fn bytes(&self) -> usize {
         size_of::<Self>()
             + match self {
-                Self::Opened { .. } => 0,
+                Self::Opened { .. } | Self::Marked { .. } | Self::Refused { .. } => 0,
                 Self::Frames { frames, .. } => frames.iter().map(Frame::bytes).sum(),
                 Self::Closed { reason, .. } | Self::ConnectFailed { reason, .. } | Self::GaveUp { reason } => {
                     reason.len()
@@ -132,9 +143,9 @@ mod tests {
     #[test]
     fn the_size_of_an_event_includes_its_contents() {
         let frames = vec![frame(FrameKind::Text, b"four"), frame(FrameKind::Text, b"six666")];
-        let event = FeedEvent::Frames { subscription: 1, frames };
-        assert_eq!((event.frames(), event.bytes()), (2, size_of::<FeedEvent>() + 10 + 2 * size_of::<Frame>()));
-        let event = FeedEvent::GaveUp { reason: "why".into() };
-        assert_eq!((event.frames(), event.bytes()), (1, size_of::<FeedEvent>() + 3));
+        let event = SubscriptionEvent::Frames { subscription: 1, frames };
+        assert_eq!((event.frames(), event.bytes()), (2, size_of::<SubscriptionEvent>() + 10 + 2 * size_of::<Frame>()));
+        let event = SubscriptionEvent::GaveUp { reason: "why".into() };
+        assert_eq!((event.frames(), event.bytes()), (1, size_of::<SubscriptionEvent>() + 3));
     }
 }

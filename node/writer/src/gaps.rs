@@ -3,4 +3,5 @@
 pub(crate) mod clock;
 pub(crate) mod log;
 pub(crate) mod messages;
+pub(crate) mod refusals;
 pub(crate) mod sequence;

@@ -1,19 +1,24 @@
 //! The inputs and outputs of a writer: its entire interface to the outside.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bytes::Bytes;
-use twinfeed_dedup::TailRecord;
+use twinfeed_dedup::{RecordId, TailRecord};
 
 use crate::{
     Epoch, NodeId, StreamId,
+    completeness::{BatchCompleteness, ReportedGap},
     event::Event,
-    frame::{FeedEvent, Frame},
-    gaps::sequence::BackfillRange,
+    fill::{ArchivePage, ArchiveRequest, FetchError, FillCounts, FillError, TopicScan},
+    frame::{Frame, SubscriptionEvent},
+    history::{Checkpoint, History, HistoryEntry, Receipt},
     record::OutRecord,
     relay::{OwnerMessage, StandbyMessage},
     report::SubscriptionReport,
-    settings::StreamSettings,
+    settings::StreamConfig,
 };
 
 /// Kafka partition -> offset after the last record known.
@@ -65,81 +70,115 @@ impl AssignedRole {
     }
 }
 
-/// An input to a writer. The caller must never deliver the result of work that an [`Output`] has cancelled, nor a
+/// An input to a writer. The caller must never deliver the result of work that an [`WriterOutput`] has cancelled, nor a
 /// message from a relay session that has been replaced.
+#[doc(hidden)]
 #[derive(Debug)]
-pub enum Input {
+pub enum WriterInput {
     Assume(AssignedRole),
     /// Adds a stream to this writer. Any earlier stream with its id must have left.
-    Join(Box<StreamSettings>),
+    Join(Box<StreamConfig>),
     /// The stream may have been read before it joined, since `since_ms` (Unix ms): under another owner, in another
-    /// process, or before a pause. Sent right after [`Input::Join`]. If its topic holds no record, the gap is reported
+    /// process, or before a pause. Sent right after [`WriterInput::Join`]. If its topic holds no record, the gap is reported
     /// from then.
     Resumes {
         stream: StreamId,
         since_ms: u64,
     },
-    /// Has no effect: [`Fact::TopicCompleteThrough`](crate::Fact::TopicCompleteThrough) says where a gap begins.
-    TopicPause {
+    /// What the stream's headers and its last checkpoint say. Sent before the result of the lookup that has read them.
+    Evidence {
         stream: StreamId,
-        received_ms: std::ops::Range<u64>,
+        found: Box<TopicEvidence>,
     },
     /// Removes a stream; its connection delivers nothing more. An owner first commits its pending messages, unless
-    /// `at_once` is set. [`Output::Left`] follows.
+    /// `at_once` is set. [`WriterOutput::Left`] follows.
     Leave {
         stream: StreamId,
         at_once: bool,
     },
-    /// Applies new settings to a stream; see [`StreamSettings`] for what can change. Its role, epoch, merge, retention and
+    /// Applies new settings to a stream; see [`StreamConfig`] for what can change. Its role, epoch, merge, retention and
     /// counters stay. Of the merge options, the span and window size apply immediately, and the sizes of rings and of
     /// joining subscriptions' buffers from the next subscription on. The stream's connection ends with this input; the
     /// caller opens a new one, which aligns like any reconnect.
-    Configure(Box<StreamSettings>),
-    /// The stream's records are now produced under another revision; nothing else has changed.
-    Revise {
+    Configure(Box<StreamConfig>),
+    /// Applies new settings with which the stream's connection stays, such as another revision or number of nodes.
+    Revise(Box<StreamConfig>),
+    /// The stream's subscription messages are changing, and these names, such as symbols, occur only in the new ones.
+    NamesAdded {
         stream: StreamId,
-        revision: u64,
-    },
-    /// The stream is meant to be read on this many nodes from now on. This node's connection stays.
-    Feeds {
-        stream: StreamId,
-        feeds: u8,
+        names: Vec<String>,
     },
     /// For an owner: the standby subscribes to other channels from now on, and this node will with its next
-    /// [`Input::Configure`]. Until then, and until its new subscription is aligned, a channel that only one of them has
+    /// [`WriterInput::Configure`]. Until then, and until its new subscription is aligned, a channel that only one of them has
     /// is not a fault.
     Resubscribes(StreamId),
     /// The stream's records go to another topic from now on. An owner writes nothing for the stream until that topic
-    /// has been looked up ([`Output::Find`]). Must not be sent while a write is in flight.
+    /// has been looked up ([`WriterOutput::Find`]). Must not be sent while a write is in flight.
     Retarget {
         stream: StreamId,
         topic: String,
     },
-    /// An event of the stream's subscription on this node.
+    /// An event of one of the stream's connections on this node.
     Fed {
         stream: StreamId,
-        event: FeedEvent,
+        slot: ConnectionSlot,
+        event: SubscriptionEvent,
     },
-    /// The result of an [`Output::Backfill`].
-    Backfilled {
+    /// The result of [`WriterOutput::FetchBook`]: the number of the last update that the book contains, and its message.
+    BookFetched {
         stream: StreamId,
-        found: Result<Vec<Frame>, String>,
+        hold: u64,
+        result: Result<(u64, Frame), FetchError>,
     },
+    /// The result of [`WriterOutput::AskArchive`].
+    ArchiveAnswered {
+        stream: StreamId,
+        ticket: u64,
+        result: Result<ArchivePage, FetchError>,
+    },
+    /// The result of [`WriterOutput::Scan`].
+    Scanned {
+        stream: StreamId,
+        ticket: u64,
+        result: Result<Box<TopicScan>, String>,
+    },
+    /// An operator asks for a period in Unix milliseconds to be filled. An output with the same `request` answers.
+    Fill {
+        stream: StreamId,
+        request: u64,
+        period_ms: (u64, u64),
+    },
+    /// The result of [`WriterOutput::Record`].
+    Recorded {
+        stream: StreamId,
+        epoch: Epoch,
+        result: Result<Receipt, String>,
+    },
+    /// The result of [`WriterOutput::Recall`].
+    Recalled {
+        stream: StreamId,
+        epoch: Epoch,
+        result: Result<Box<History>, String>,
+    },
+    /// The record at this offset is the first of its partition that lists these entries.
+    Flagged {
+        stream: StreamId,
+        entries: Vec<ReportedGap>,
+        partition: i32,
+        offset: i64,
+    },
+    /// An owner is to write a notice with its "complete through" time to the gap topic.
+    AnnounceCompleteness(StreamId),
     /// A result from the stream's spill.
     Spilled {
         stream: StreamId,
         news: SpillResult,
     },
-    /// An event of the stream's local secondary; see [`Output::ConnectStandIn`].
-    StandInFed {
-        stream: StreamId,
-        event: FeedEvent,
-    },
     /// A relay session with this writer's standby has begun, replacing any earlier one.
     StandbyConnected {
         node: NodeId,
     },
-    /// A relay session with the second standby has begun. Its messages come from [`crate::Writer::next_for_second_standby`].
+    /// A relay session with the second standby has begun. Its messages come from [`crate::Writer::next_for_second_peer`].
     /// The second standby sends nothing, and the end of its session has no effect.
     ReserveConnected,
     FromStandby {
@@ -155,16 +194,21 @@ pub enum Input {
         stream: StreamId,
         message: OwnerMessage,
     },
+    /// The other end of the relay has sent a [`PeerMessage::Ledger`].
+    Ledger {
+        stream: StreamId,
+        body: Bytes,
+    },
     /// The relay session has ended.
     RelayEnded,
     Opened(Result<TopicLookups, ProducerInitError>),
-    /// The results of an [`Output::Find`], for all or some of its streams: each may be delivered as soon as it is known.
+    /// The results of an [`WriterOutput::Find`], for all or some of its streams: each may be delivered as soon as it is known.
     Found(TopicLookups),
     Written(Result<CommittedBatch, WriterFailure>),
-    /// Something that a write or a lookup has shown besides its result. Sent before [`Input::Written`], and after
-    /// [`Input::Opened`] or [`Input::Found`].
+    /// Something that a write or a lookup has shown besides its result. Sent before [`WriterInput::Written`], and after
+    /// [`WriterInput::Opened`] or [`WriterInput::Found`].
     KafkaNotice(KafkaNotice),
-    /// Whether Kafka has answered an [`Output::AskKafka`].
+    /// Whether Kafka has answered an [`WriterOutput::AskKafka`].
     KafkaAnswered(bool),
     /// Stops or resumes writing a stream, which still reads, merges and relays: see [`crate::Writer::split_off`].
     Hold {
@@ -177,6 +221,28 @@ pub enum Input {
     Look(TickSnapshot),
     /// No more roles or frames will arrive; an owner commits its pending messages.
     Drain,
+}
+
+/// One of a stream's connections on a node.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ConnectionSlot {
+    Primary,
+    /// The owner's second connection while it has no standby, to the other URL if there are two.
+    LocalSecondary,
+    /// A further connection, which is open only until it has delivered fresh snapshots.
+    Snapshots,
+}
+
+/// What a lookup has found besides the records of the tail.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct TopicEvidence {
+    /// The highest "complete through" time in the records that were read, in Unix milliseconds; 0 if there is none.
+    pub complete_through_ms: u64,
+    /// The records that follow a hole in their transaction.
+    pub after_hole: BTreeSet<RecordId>,
+    pub checkpoint: Option<Checkpoint>,
 }
 
 /// An observation about Kafka that is not a failure of the writer.
@@ -214,19 +280,20 @@ pub struct ConnectionSnapshot {
 }
 
 /// An action for the caller. Outputs must be executed in order.
+#[doc(hidden)]
 #[derive(Debug)]
-pub enum Output {
+pub enum WriterOutput {
     /// Run the takeover sequence, cancelling any that is in progress.
     Open(InitPlan),
     /// Look up these streams' topics (whether they are readable, and their tails) while the producer continues. Several
-    /// lookups may be in progress, but only one per stream; [`Output::Close`] cancels all.
+    /// lookups may be in progress, but only one per stream; [`WriterOutput::Close`] cancels all.
     Find(Vec<LookupPlan>),
     /// The stream has left, and none of its work is in progress.
     Left(StreamId),
     /// Pre-connect the Kafka clients for a takeover. This fences no producer.
     WarmUp,
     /// Write these streams' records in one transaction, in order. Once, and only after a successful producer initialisation.
-    Write(Vec<Arc<Vec<OutRecord>>>),
+    Write(Vec<StreamBatch>),
     /// Drop the producer immediately, and cancel all work that uses it.
     Close,
     /// End the relay session.
@@ -241,20 +308,61 @@ pub enum Output {
         stream: StreamId,
         is_blocked: bool,
     },
-    /// Open a local secondary for the stream, to the other URL if there are two, replacing any earlier one.
-    ConnectStandIn(StreamId),
-    /// Close the local secondary and discard its remaining events.
-    DisconnectStandIn(StreamId),
+    /// Open a further connection for the stream, replacing any earlier one in this slot.
+    Connect {
+        stream: StreamId,
+        slot: ConnectionSlot,
+    },
+    /// Close that connection and discard its remaining events.
+    Disconnect {
+        stream: StreamId,
+        slot: ConnectionSlot,
+    },
+    /// Have the connection that has this subscription send a ping.
+    Ping {
+        stream: StreamId,
+        subscription: u64,
+    },
     /// Do not reconnect the stream within `for_ms` from now; 0: connect immediately. An open connection is not closed.
     StayAway {
         stream: StreamId,
         for_ms: u64,
     },
-    /// Fetch the messages with these sequence numbers from the backfill source, and answer with [`Input::Backfilled`].
-    /// A stream has one request at a time.
-    Backfill {
+    /// Fetch a symbol's order book.
+    FetchBook {
         stream: StreamId,
-        numbers: BackfillRange,
+        hold: u64,
+        symbol: String,
+    },
+    /// Send a request to the stream's archive, after a pause. It replaces the stream's last request or scan.
+    AskArchive {
+        stream: StreamId,
+        ticket: u64,
+        request: ArchiveRequest,
+        after_us: u64,
+    },
+    /// Read the stream's records, including all that are committed now. It replaces the stream's last request or scan.
+    Scan {
+        stream: StreamId,
+        ticket: u64,
+        scan: Box<TopicScan>,
+    },
+    /// An operator's fill has ended.
+    FillEnded {
+        stream: StreamId,
+        request: u64,
+        result: Result<FillCounts, FillError>,
+    },
+    /// Write these records to the checkpoint topic, after all earlier ones. They must be written even if the stream leaves.
+    Record {
+        stream: StreamId,
+        epoch: Epoch,
+        entries: Vec<HistoryEntry>,
+    },
+    /// Read the stream's history.
+    Recall {
+        stream: StreamId,
+        plan: RecallPlan,
     },
     /// Run this operation on the stream's spill, after all earlier ones. It must run even if the stream leaves.
     Spill {
@@ -264,6 +372,26 @@ pub enum Output {
     /// Check whether this node can reach Kafka, using the pre-connected takeover clients.
     AskKafka,
     Event(Event),
+}
+
+/// One stream's records in a transaction.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct StreamBatch {
+    pub records: Arc<Vec<OutRecord>>,
+    pub completeness: BatchCompleteness,
+}
+
+/// Which headers a new owner needs besides the checkpoint topic. Times are Unix milliseconds.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecallPlan {
+    pub epoch: Epoch,
+    /// The period for which the headers are searched where no checkpoint says anything. Without an end, none is.
+    pub since_ms: u64,
+    pub until_ms: Option<u64>,
+    /// The former owner has recorded all its gaps. Otherwise the headers after its last checkpoint may list more.
+    pub is_continued: bool,
 }
 
 /// An operation on a segment (a numbered file) of a stream's spill.
@@ -279,7 +407,7 @@ pub enum SpillRequest {
 /// A result from a stream's spill.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SpillResult {
-    /// Number and size of each segment that existed before the stream joined, oldest first. Sent right after [`Input::Join`].
+    /// Number and size of each segment that existed before the stream joined, oldest first. Sent right after [`WriterInput::Join`].
     Found(Vec<(u64, u64)>),
     /// This many appended bytes no longer occupy memory.
     Written(usize),
@@ -290,10 +418,14 @@ pub enum SpillResult {
 }
 
 /// A message for the other end of the relay.
+#[doc(hidden)]
 #[derive(Debug, Clone)]
-pub enum RelayMessage {
+pub enum PeerMessage {
     ToStandby(StreamId, OwnerMessage),
     ToOwner(StreamId, StandbyMessage),
+    /// A standby's marks, or the state of an owner's ledger. The body is opaque, and keeps its order relative to the
+    /// other messages. It may be dropped if the other end runs a release that does not know it.
+    Ledger(StreamId, Bytes),
 }
 
 /// The parameters of a producer initialisation.
@@ -409,7 +541,7 @@ pub struct WriterFailure {
     pub remedy: Remedy,
     /// The streams whose topics or records Kafka refuses, each with its error. They are quarantined, so that the others
     /// can continue. Empty if no particular stream is at fault.
-    /// Only used with [`Input::Written`]: in [`TopicLookups`], each failure is already paired with its stream.
+    /// Only used with [`WriterInput::Written`]: in [`TopicLookups`], each failure is already paired with its stream.
     pub at_fault: Vec<(StreamId, WriterFailure)>,
     /// The transaction is aborted for certain, and the producer is still usable; otherwise it must be replaced. Streams
     /// that are not at fault write again without a topic lookup, so the abort must have reached their partitions.

@@ -1,8 +1,8 @@
 //! The decision logic of a writer: its role, the merges of its streams, its batches, the protocol between owner and
 //! standby, and its reports.
 //!
-//! A [`Writer`] is a pure state machine. [`Writer::step`] takes one [`Input`] and the current time, and returns the
-//! [`Output`]s to execute; [`Writer::next_message`] returns relay messages when the session has capacity. It uses no
+//! A [`Writer`] is a pure state machine. [`Writer::handle`] takes one [`WriterInput`] and the current time, and returns the
+//! [`WriterOutput`]s to execute; [`Writer::next_for_peer`] returns relay messages when the session has capacity. It uses no
 //! socket, clock, runtime or Kafka client. The node's `pipeline` runs it against real ones, and
 //! `tests/fencing_simulation.rs` runs the same code against an adversarial model of them.
 //!
@@ -16,6 +16,8 @@
 //! | the standby | `standby.rs`, `standby/sending.rs`, `standby/second_standby.rs` |
 //! | planned reconnects; exclusive sessions | `subscription/reconnect.rs`; `subscription/exclusive_session.rs` |
 //! | marks; a server that falls behind; gaps and missing numbers | `marks.rs`; `feed_lag.rs`; `gaps/` |
+//! | checkpoints; fills from an archive | `history.rs`, `stream/history.rs`; `fill.rs` |
+//! | order books and fresh snapshots | `snapshots.rs`, `stream/holds.rs` |
 //! | status and events, such as `gap` | `reporting.rs`, and by cause in `reporting/` |
 #![forbid(unsafe_code)]
 
@@ -24,19 +26,27 @@ pub mod comparison;
 pub mod completeness;
 mod deprecated;
 pub mod event;
-mod facts;
 #[doc(hidden)]
 pub mod feed_lag;
+#[doc(hidden)]
+pub mod fill;
 pub mod frame;
 mod gaps;
+#[doc(hidden)]
+pub mod history;
+mod intervals;
 mod io;
 pub mod marks;
 mod owner;
+#[doc(hidden)]
+pub mod reader;
 pub mod record;
 pub mod relay;
 pub mod report;
 mod reporting;
 mod settings;
+#[doc(hidden)]
+pub mod snapshots;
 mod spill;
 mod standby;
 mod stream;
@@ -49,15 +59,17 @@ use serde::{Deserialize, Serialize};
 
 pub use backoff::Backoff;
 pub use deprecated::*;
-pub use facts::{Fact, Relayed};
-pub use gaps::sequence::BackfillRange;
 pub use io::{
-    AssignedRole, CommittedBatch, ConnectionSnapshot, InitPlan, Input, KafkaNotice, LookupPlan, Now, Offsets, Output,
-    ProducerInitError, RelayMessage, Remedy, SkippedMessages, SpillRequest, SpillResult, StreamTopicState, TailFrom,
-    TickSnapshot, TopicLookups, WriterFailure,
+    AssignedRole, CommittedBatch, ConnectionSnapshot, InitPlan, KafkaNotice, LookupPlan, Now, Offsets,
+    ProducerInitError, Remedy, SkippedMessages, SpillRequest, SpillResult, StreamTopicState, TailFrom, TickSnapshot,
+    TopicLookups, WriterFailure,
 };
+#[doc(hidden)]
+pub use io::{ConnectionSlot, PeerMessage, RecallPlan, StreamBatch, TopicEvidence, WriterInput, WriterOutput};
 pub use reporting::meter::{BATCH_RECORDS, Histogram, LATENCY_SECONDS};
-pub use settings::{OrderSettings, StreamSettings, WhenFull};
+pub use settings::WhenFull;
+#[doc(hidden)]
+pub use settings::{SequenceWaits, StreamConfig};
 pub use writer::Writer;
 
 /// The Raft node id: random, created at the first start and stored beside the log. An empty disk always gets a new one.

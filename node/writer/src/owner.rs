@@ -9,7 +9,10 @@ mod local_secondary;
 pub(crate) mod outbox;
 pub(crate) mod recent_commits;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 use twinfeed_dedup::{Delivery, FrameCounts, Merge, MessageIdentity, Observed, Side, SubscriptionId};
 
@@ -17,14 +20,16 @@ use crate::{
     Epoch, NodeId, StreamId,
     comparison::sampler::DifferenceSampler,
     gaps::clock::LedgerClock,
+    gaps::refusals::{Refusals, SymbolLedger},
     gaps::sequence::SequenceOrder,
+    history::recorder::Recorder,
     io::{Now, Offsets},
     owner::holdback::{HoldBackQueue, PayloadRequest, RelayItem},
     owner::outbox::Outbox,
     owner::recent_commits::RecentCommits,
     record::OutRecord,
     relay::{OwnerMessage, StandbyMessage},
-    settings::StreamSettings,
+    settings::StreamConfig,
     stream::payload::{self, Payload},
     subscription::known_marks::KnownMarks,
 };
@@ -69,8 +74,13 @@ pub(crate) struct StreamOwner {
     wanted: Option<PayloadRequest>,
     /// Set if messages have sequence numbers.
     pub(crate) order: Option<SequenceOrder>,
-    /// The sequence of the last record that came from the archive.
+    /// The periods whose missing numbers have arrived, each with the sequence that must be committed to close its gap.
+    pub(crate) arrived: VecDeque<(u64, (u64, u64))>,
+    /// The sequences of the last record that came from the archive, and of the last snapshot.
     pub(crate) archived_through: u64,
+    pub(crate) inserted_through: u64,
+    pub(crate) symbols: SymbolLedger,
+    pub(crate) recorder: Recorder,
     /// This node's subscription.
     own: Option<SubscriptionId>,
     /// Set while frames arrive that it received beside its predecessor: when it was dialed, and when it was announced.
@@ -110,7 +120,9 @@ struct StandbyPeer {
     has_marks: bool,
     /// The subscription that the standby has declared to continue the topic, until it is announced.
     continuing: Option<SubscriptionId>,
-
+    /// The marks and the refused symbols of its subscription.
+    marks: KnownMarks,
+    refusals: Refusals,
     mark_wanted_ms: Option<u64>,
     /// What the last ledger message of this session was made from.
     ledger_sent: Option<(Option<u64>, Option<u64>, u64)>,
@@ -155,7 +167,7 @@ impl StreamOwner {
     /// Creates an owner whose merge already holds this node's retained frames and the topic's tail.
     pub(crate) fn new(
         epoch: Epoch,
-        settings: &StreamSettings,
+        settings: &StreamConfig,
         merge: Merge<Payload>,
         offsets: Offsets,
         payload_bytes_max: usize,
@@ -183,7 +195,11 @@ impl StreamOwner {
             held_back: HoldBackQueue::default(),
             wanted: None,
             order: SequenceOrder::of(&settings.identity, settings.order),
+            arrived: VecDeque::new(),
             archived_through: 0,
+            inserted_through: 0,
+            symbols: SymbolLedger::default(),
+            recorder: Recorder::default(),
             own: None,
             overlap: None,
             greet_due: false,
@@ -194,7 +210,7 @@ impl StreamOwner {
         }
     }
 
-    pub(crate) fn configure(&mut self, settings: &StreamSettings) {
+    pub(crate) fn configure(&mut self, settings: &StreamConfig) {
         self.resubscription = self.resubscription.map(|_| Resubscription::OwnerReconnects);
         self.merge.configure(settings.merge.clone());
         self.recent_commits = (settings.feeds > 2).then(|| self.recent_commits.take().unwrap_or_default());
@@ -306,6 +322,10 @@ impl StreamOwner {
             RelayItem::Frame(frame) => self.frame(Side::Standby, frame, now_ms),
             RelayItem::AllSent { .. } | RelayItem::Marks(_) if self.has_local_secondary => {}
             RelayItem::Marks(marks) => {
+                if let Some(standby) = &mut self.standby {
+                    standby.refusals.update(&marks.refused, now_ms);
+                    marks.marks(now_ms).for_each(|mark| standby.marks.note(mark));
+                }
                 for mark in marks.marks(now_ms) {
                     self.merge.mark(SubscriptionId(marks.subscription), mark, now_ms);
                 }
@@ -317,6 +337,7 @@ impl StreamOwner {
                 }
                 if let Some(standby) = self.standby.as_mut().filter(|standby| standby.subscription != subscription) {
                     standby.subscription = subscription;
+                    (standby.marks, standby.refusals) = Default::default();
                     if !self.has_local_secondary {
                         self.merge.expect_marks(Side::Standby, standby.has_marks);
                     }
@@ -368,6 +389,8 @@ impl StreamOwner {
             question_due: false,
             has_marks: false,
             continuing: None,
+            marks: KnownMarks::default(),
+            refusals: Refusals::default(),
             mark_wanted_ms: None,
             ledger_sent: None,
         });
@@ -529,6 +552,14 @@ impl StreamOwner {
     /// Returns the connected standby's subscription.
     pub(crate) fn standby_subscription(&self) -> Option<SubscriptionId> {
         self.standby.as_ref().filter(|standby| !standby.has_ended())?.subscription
+    }
+
+    /// Returns the refused symbols and the marks of the standby's subscription.
+    pub(crate) fn standby_refusals(&self) -> Option<(&Refusals, KnownMarks)> {
+        self.standby
+            .as_ref()
+            .filter(|standby| standby.subscription.is_some())
+            .map(|standby| (&standby.refusals, standby.marks))
     }
 
     /// Forgets the standby. If it returns, it is treated as a new one.

@@ -31,7 +31,7 @@ pub struct OutRecord {
     pub timestamp_ms: i64,
     /// Whether it arrived as a text frame.
     pub is_text: bool,
-    /// A gap notice rather than a message of the feed ([`crate::StreamSettings::tells_gaps`]).
+    /// A gap notice rather than a message of the feed ([`crate::StreamConfig::tells_gaps`]).
     pub is_notice: bool,
     pub payload: Bytes,
     /// The output of transforms and converters other than the payload. `None`: the message is unchanged.

@@ -166,6 +166,43 @@ pub struct LocalCounters {
     #[doc(hidden)]
     #[serde(default)]
     pub feed: FeedObservations,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) history: Option<Arc<HistoryStatus>>,
+}
+
+/// An owner's open gaps, and the state of its fills and checkpoints. Times are Unix milliseconds.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HistoryStatus {
+    /// The recent gaps that are not filled, and those of them that the stream's archive should fill.
+    pub open_gaps: u64,
+    pub fillable_gaps: u64,
+    pub oldest_gap_ms: Option<u64>,
+    /// No subscription has continued the stream since this time.
+    pub interrupted_since_ms: Option<u64>,
+    pub fill: Option<FillProgress>,
+    /// Why checkpoints cannot be written.
+    pub checkpoint_problem: Option<String>,
+    /// How far this node's clock is ahead of Kafka's, in whole seconds' worth.
+    pub clock_ahead_ms: i64,
+}
+
+/// The state of one fill.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FillProgress {
+    pub from_ms: u64,
+    pub to_ms: u64,
+    /// An operator has asked for it.
+    pub is_manual: bool,
+    pub symbols_done: u64,
+    pub symbols: u64,
+    pub written: u64,
+    /// Its last attempt has failed for `reason`. Otherwise that says what it waits for, if anything.
+    pub is_stuck: bool,
+    pub reason: String,
 }
 
 /// What a node has seen of its feed that bears on the guarantee (`docs/guarantee.md`).
@@ -184,7 +221,13 @@ pub struct FeedObservations {
 
 impl LocalCounters {
     fn has_no_observations(&self) -> bool {
-        self.feed == FeedObservations::default()
+        self.feed == FeedObservations::default() && self.history.is_none()
+    }
+
+    #[doc(hidden)]
+    pub fn history(&self) -> &HistoryStatus {
+        static NOTHING: LazyLock<HistoryStatus> = LazyLock::new(HistoryStatus::default);
+        self.history.as_deref().unwrap_or(&NOTHING)
     }
 
     /// Returns the time through which an owner's stream is complete or its gaps are reported, in Unix milliseconds; 0 if
@@ -232,7 +275,10 @@ impl From<StreamCounters> for LocalCounters {
 
 impl PartialEq for LocalCounters {
     fn eq(&self, other: &Self) -> bool {
-        **self == **other && self.standby_subscription == other.standby_subscription && self.feed == other.feed
+        **self == **other
+            && self.standby_subscription == other.standby_subscription
+            && self.feed == other.feed
+            && self.history == other.history
     }
 }
 

@@ -25,13 +25,14 @@ use crate::{
     event::Event,
     frame::EndKind,
     gaps::log::GapLog,
+    history::{GapRecord, clock::KafkaClock},
     io::{Now, Remedy, SkippedMessages, WriterFailure},
     record::OutRecord,
     report::{DropReason, FailoverReason, Role, StreamCounters, SubscriptionReport, TakeoverReport, WriterReport},
     reporting::meter::{Latency, Rate, Stall},
     reporting::summary::EventSummary,
     reporting::texts::{between, counted, describe, subscription},
-    settings::StreamSettings,
+    settings::StreamConfig,
     subscription::exclusive_session::SessionVerdict,
 };
 
@@ -47,6 +48,9 @@ pub(crate) struct StreamReporter {
     events: Vec<Event>,
     /// The reported gaps that the topic does not show yet.
     pub(crate) gaps: GapLog,
+    /// The reported gaps that the recorder does not have yet.
+    new_gaps: Vec<GapRecord>,
+    pub(crate) clock: KafkaClock,
     latency: Latency,
     quantiles_at_ms: u64,
     rate: Rate,
@@ -96,7 +100,7 @@ pub(crate) struct ConnectFailure<'a> {
 }
 
 impl StreamReporter {
-    pub(crate) fn new(settings: &StreamSettings) -> Self {
+    pub(crate) fn new(settings: &StreamConfig) -> Self {
         let tally = StreamCounters {
             connector: settings.connector.as_str().into(),
             topic: settings.topic.as_str().into(),
@@ -116,6 +120,8 @@ impl StreamReporter {
             initial_counters: tally,
             events: Vec::new(),
             gaps: GapLog::default(),
+            new_gaps: Vec::new(),
+            clock: KafkaClock::default(),
             quantiles_at_ms: 0,
             latency: Latency::default(),
             rate: Rate::default(),
@@ -140,7 +146,7 @@ impl StreamReporter {
 
     /// Applies new settings and keeps the counters. State that described the former connection is reset: under the new
     /// revision, a reader of the report would otherwise rely on a standby that is reconnecting.
-    pub(crate) fn configure(&mut self, settings: &StreamSettings) {
+    pub(crate) fn configure(&mut self, settings: &StreamConfig) {
         self.report.subscription = SubscriptionReport::default();
         self.report.redundant = false;
         self.report.covered = false;
@@ -191,6 +197,7 @@ impl StreamReporter {
             };
             if role == Role::Standby {
                 self.gaps = GapLog::default();
+                self.new_gaps.clear();
             }
             self.gaps.begin_epoch();
             self.rate = Rate::default();
@@ -402,6 +409,10 @@ impl StreamReporter {
     pub(crate) fn session_verdict(&mut self, verdict: SessionVerdict, now: Now) {
         let (kind, text) = texts::describe_verdict(verdict);
         self.event(kind, text.to_owned(), &[], now);
+    }
+
+    pub(crate) fn snapshot_failed(&mut self, text: String, now: Now) {
+        self.event("snapshot.failed", text, &[], now);
     }
 
     pub(crate) fn standby_joined(&mut self, now: Now) {

@@ -1,17 +1,27 @@
 //! The settings of a stream.
 
+use std::sync::Arc;
+
 use twinfeed_dedup::{MergeOptions, MessageIdentity};
 
-use crate::{Epoch, StreamId};
+use crate::{
+    Epoch, StreamId,
+    feed_lag::EventTimeReader,
+    fill::ArchiveRules,
+    history::Symbol,
+    reader::{PartitionNames, TextReader},
+    snapshots::{BookRules, RefreshRules},
+};
 
 /// Memory per frame besides its payload: an entry of about 112 bytes, in a tree with half-full nodes or a queue that doubles.
 pub(crate) const FRAME_OVERHEAD_BYTES: usize = 256;
 
-/// Everything that a stream's decisions depend on. [`crate::Input::Configure`] can change all fields of a running
+/// Everything that a stream's decisions depend on. [`crate::WriterInput::Configure`] can change all fields of a running
 /// stream except `stream`, `since` (which never decreases), `node` and `identity`. Another identity needs a restart of
 /// the stream, as no frame read by one node could be matched with the other's.
+#[doc(hidden)]
 #[derive(Debug, Clone)]
-pub struct StreamSettings {
+pub struct StreamConfig {
     pub connector: String,
     pub topic: String,
     /// Number of subscriptions configured across all nodes.
@@ -27,7 +37,7 @@ pub struct StreamSettings {
     /// What makes two frames copies of one message; the same on both nodes.
     pub identity: MessageIdentity,
     pub merge: MergeOptions,
-    pub order: OrderSettings,
+    pub order: SequenceWaits,
     /// Interval between flushes while there is something to write, in microseconds, if configured. A writer uses the
     /// shortest of its streams' intervals, or else adapts to what Kafka sustains.
     pub commit_interval_us: Option<u64>,
@@ -40,6 +50,18 @@ pub struct StreamSettings {
     pub when_full: WhenFull,
     /// Gaps are also reported to the topic's consumers, as notice records.
     pub tells_gaps: bool,
+    /// The caller keeps the stream's history in a checkpoint topic, and names the partitions for it.
+    pub has_history: bool,
+    pub partitions: Option<PartitionNames>,
+    /// The configured symbols.
+    pub symbols: Vec<Symbol>,
+    /// These read a message's symbol, its own time in Unix milliseconds, and the cursor from which the feed replays.
+    pub symbol: Option<TextReader>,
+    pub event_times: Option<EventTimeReader>,
+    pub cursor: Option<TextReader>,
+    pub archive: Option<Arc<ArchiveRules>>,
+    pub books: Option<BookRules>,
+    pub refresh: Option<RefreshRules>,
 }
 
 /// The policy for a stream whose buffer is full.
@@ -58,12 +80,11 @@ pub enum WhenFull {
 }
 
 /// The handling of missing sequence numbers. Has no effect on feeds without them.
+#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct OrderSettings {
+pub struct SequenceWaits {
     /// Maximum time for which a message waits for its predecessors, in milliseconds.
     pub holdback_ms: u64,
     /// Time after which a number that no subscription has delivered is reported missing, in milliseconds.
     pub lost_wait_ms: u64,
-    /// The caller can fetch missing messages from another source; see [`crate::Output::Backfill`].
-    pub backfills: bool,
 }

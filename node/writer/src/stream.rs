@@ -3,12 +3,15 @@
 //!
 //! This file handles feed and relay input. `tick` runs the periodic checks, `ledger` routes marks,
 //! `roles` changes phases, `takeover` turns an initialised
-//! producer into a live owner, `local_secondary` runs the local secondary, `backfill` writes backfill and notices, `limit`
+//! producer into a live owner, `local_secondary` runs the local secondary, `limit`
 //! enforces the buffer limit, `spilling` keeps a backlog on disk, and `reconciliation` reconciles that backlog with the topic
-//! in a takeover. `delivery` serves feeds that replay or distribute their messages.
+//! in a takeover. `delivery` serves feeds that replay or distribute their messages. `holds` places snapshots, `history`
+//! writes checkpoints, and `filling` runs the fills.
 
-mod backfill;
 mod delivery;
+mod filling;
+pub(crate) mod history;
+pub(crate) mod holds;
 mod ledger;
 mod limit;
 mod local_secondary;
@@ -20,24 +23,32 @@ mod spilling;
 mod takeover;
 pub(crate) mod tick;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 use twinfeed_dedup::{FrameCounts, MergeStatus, RecordId};
 
 use self::{
-    limit::BufferLimitState, local_secondary::LocalSecondary, reconcile::SpillReconciliation, spilling::CopySchedule,
+    history::HistoryState,
+    holds::{Holds, Traffic},
+    limit::BufferLimitState,
+    local_secondary::LocalSecondary,
+    reconcile::SpillReconciliation,
+    spilling::CopySchedule,
 };
 use crate::{
     NodeId, StreamId,
-    feed_lag::{ConnectionLag, EventTimeReader},
-    frame::{FeedEvent, Frame},
-    gaps::sequence::SequenceOrder,
-    io::{CommittedBatch, Now, RelayMessage, Remedy, SkippedMessages, WriterFailure},
+    feed_lag::ConnectionLag,
+    fill::Filler,
+    frame::{Frame, SubscriptionEvent},
+    gaps::{refusals::Refusals, sequence::SequenceOrder},
+    io::{
+        CommittedBatch, ConnectionSlot, Now, PeerMessage, Remedy, SkippedMessages, StreamBatch, WriterFailure,
+        WriterOutput,
+    },
     owner::{Resubscription, StreamOwner},
-    record::OutRecord,
     relay::{OwnerMessage, StandbyMessage},
     reporting::{ConnectFailure, StreamReporter},
-    settings::StreamSettings,
+    settings::StreamConfig,
     spill::SpillIndex,
     standby::OwnerMessageEffect,
     stream::phase::StreamPhase,
@@ -55,16 +66,25 @@ const OVERLAP_MS_MIN: u64 = 500;
 
 #[derive(Debug)]
 pub(crate) struct WriterStream {
-    settings: StreamSettings,
+    settings: StreamConfig,
     pub(crate) reporter: StreamReporter,
     numbering: FrameNumbering,
     /// This node's connections supply marks, and these are the latest of the primary one.
     has_marks: bool,
     marks: KnownMarks,
-    pub(crate) event_times: Option<EventTimeReader>,
+    refusals: Refusals,
     lag: ConnectionLag,
-    /// See [`Fact::RecordsAfterHole`](crate::Fact::RecordsAfterHole).
-    pub(crate) after_hole: BTreeSet<RecordId>,
+    /// The records that a lookup has found after a hole in their transaction.
+    after_hole: BTreeSet<RecordId>,
+    holds: Holds,
+    /// These two belong to the present epoch of an owner.
+    history: HistoryState,
+    filler: Option<Box<Filler>>,
+    /// A fill waits until the stream is complete through a time that has passed.
+    wants_marks: bool,
+    /// The writer takes these two after each input.
+    pub(crate) outputs: Vec<WriterOutput>,
+    pub(crate) must_end_relay: bool,
     /// When this node's last connection ended.
     closed_at_ms: u64,
     #[cfg(feature = "faults")]
@@ -92,14 +112,20 @@ pub(crate) struct WriterStream {
 }
 
 impl WriterStream {
-    pub(crate) fn new(settings: StreamSettings) -> Self {
-        Self {
+    pub(crate) fn new(settings: StreamConfig) -> Self {
+        let mut stream = Self {
             reporter: StreamReporter::new(&settings),
             settings,
             numbering: FrameNumbering::default(),
             has_marks: false,
             marks: KnownMarks::default(),
-            event_times: None,
+            refusals: Refusals::default(),
+            holds: Holds::default(),
+            history: HistoryState::default(),
+            filler: None,
+            wants_marks: false,
+            outputs: Vec::new(),
+            must_end_relay: false,
             lag: ConnectionLag::default(),
             after_hole: BTreeSet::new(),
             closed_at_ms: 0,
@@ -120,7 +146,13 @@ impl WriterStream {
             is_leaving: false,
             must_resume: false,
             committed_ns: Vec::new(),
-        }
+        };
+        stream.configure_books();
+        stream
+    }
+
+    pub(crate) fn config(&self) -> &StreamConfig {
+        &self.settings
     }
 
     pub(crate) fn id(&self) -> StreamId {
@@ -129,7 +161,7 @@ impl WriterStream {
 
     /// Applies new settings. Role, epoch, merge, retention and counters stay. The connection was opened with the former
     /// settings, so its further frames are ignored.
-    pub(crate) fn configure(&mut self, settings: StreamSettings, now: Now) {
+    pub(crate) fn configure(&mut self, settings: StreamConfig, now: Now) {
         self.disconnected(now);
         // The new connection starts with an empty inbox and no suspension.
         self.inbox = InboxProgress::default();
@@ -142,21 +174,32 @@ impl WriterStream {
         }
         self.reporter.configure(&settings);
         self.local_secondary.configure();
-        let StreamSettings { since, node, identity, .. } = &mut self.settings;
+        let StreamConfig { since, node, identity, .. } = &mut self.settings;
         let since = settings.since.max(*since);
         let node = std::mem::take(node);
         let identity = std::mem::take(identity);
-        self.settings = StreamSettings { since, node, identity, ..settings };
+        self.settings = StreamConfig { since, node, identity, ..settings };
+        self.configure_books();
+        self.holds.books.iter_mut().for_each(|books| books.connection_changed());
+        self.configure_fills(now);
     }
 
     pub(crate) fn resumes(&mut self, since_ms: u64) {
         self.read_since_ms = Some(since_ms);
     }
 
-    /// Sets the revision under which records are produced. Nothing else changes.
-    pub(crate) fn revise(&mut self, revision: u64) {
-        self.settings.revision = revision;
-        self.reporter.revise(revision);
+    /// Applies the settings that concern neither the connection nor the merge.
+    pub(crate) fn revise(&mut self, settings: StreamConfig, now: Now) {
+        self.reporter.set_feeds(settings.feeds);
+        self.reporter.revise(settings.revision);
+        let is_new = self.settings.revision != settings.revision;
+        let StreamConfig { feeds, revision, partitions, event_times, archive, books, refresh, .. } = settings;
+        self.settings =
+            StreamConfig { feeds, revision, partitions, event_times, archive, books, refresh, ..self.settings.clone() };
+        self.configure_books();
+        if is_new {
+            self.configure_fills(now);
+        }
     }
 
     pub(crate) fn resubscribes(&mut self) {
@@ -169,11 +212,6 @@ impl WriterStream {
     pub(crate) fn retarget(&mut self, topic: String) {
         self.reporter.retarget(&topic);
         self.settings.topic = topic;
-    }
-
-    pub(crate) fn set_feeds(&mut self, feeds: u8) {
-        self.reporter.set_feeds(feeds);
-        self.settings.feeds = feeds;
     }
 
     pub(crate) fn topic(&self) -> &str {
@@ -224,7 +262,14 @@ impl WriterStream {
 
     // --- writing ---------------------------------------------------------------------------------------------------
 
-    fn owner(&mut self) -> Option<&mut StreamOwner> {
+    pub(crate) fn as_owner(&self) -> Option<&StreamOwner> {
+        match &self.phase {
+            StreamPhase::Owner(owner) => Some(owner),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn owner(&mut self) -> Option<&mut StreamOwner> {
         match &mut self.phase {
             StreamPhase::Owner(owner) => Some(owner),
             _ => None,
@@ -272,12 +317,11 @@ impl WriterStream {
         stamp: impl Fn(i64) -> i64,
         sent: &mut SentBatch,
         now: Now,
-    ) -> Option<Arc<Vec<OutRecord>>> {
-        let owner = self.owner()?;
-        let records = owner.send(bytes_max, stamp, sent);
-        let complete_through_ms = owner.complete_through_ms(now).unwrap_or(0);
+    ) -> Option<StreamBatch> {
+        let records = self.owner()?.send(bytes_max, stamp, sent);
+        let complete_through_ms = self.complete_through_ms(now).unwrap_or(0);
         self.reporter.gaps.send(records.last().map_or(0, |last| last.sequence), complete_through_ms);
-        Some(records)
+        Some(StreamBatch { records, completeness: self.reporter.gaps.batch().clone() })
     }
 
     pub(crate) fn committed(
@@ -291,11 +335,13 @@ impl WriterStream {
         let records = owner.committed(offsets.iter().copied());
         self.reporter.committed(&records, Some(committed), now);
         self.reporter.gaps.committed();
+        self.note_committed(&records, now);
         if let Some(unwritten) = unwritten {
             self.reporter.unwritten(unwritten);
         }
         self.reporter.delivers_again(now);
         self.release_spilled();
+        self.with_filler(now, Filler::advance);
     }
 
     /// Handles a failed write that included this stream but was not its fault. `is_reported`: the delay is worth reporting.
@@ -331,15 +377,29 @@ impl WriterStream {
 
     // --- feed and relay --------------------------------------------------------------------------------------------
 
-    pub(crate) fn handle_feed_event(&mut self, event: FeedEvent, now: Now) {
-        self.inbox.consumed();
+    /// Handles traffic that no hold keeps back.
+    fn deliver(&mut self, traffic: Traffic, now: Now) {
+        match traffic {
+            Traffic::Fed(_, SubscriptionEvent::Marked { subscription, mark }) => self.marked(subscription, mark, now),
+            Traffic::Fed(ConnectionSlot::Primary, event) => self.handle_feed_event(event, now),
+            Traffic::Fed(ConnectionSlot::LocalSecondary, event) => self.handle_local_secondary_event(event, now),
+            Traffic::Fed(ConnectionSlot::Snapshots, _) => {}
+            Traffic::FromStandby(message, node) => {
+                self.must_end_relay |= !self.handle_standby_message(message, node, now)
+            }
+            Traffic::Ledger(body) => self.receive_ledger_message(&body, now),
+        }
+    }
+
+    fn handle_feed_event(&mut self, event: SubscriptionEvent, now: Now) {
         if self.is_leaving {
             return;
         }
         match event {
-            FeedEvent::Opened { subscription, connect_ms } => {
+            SubscriptionEvent::Opened { subscription, connect_ms } => {
                 let id = self.numbering.opened(subscription);
                 self.marks = KnownMarks::default();
+                self.refusals = Refusals::default();
                 self.lag.reconnected();
                 self.reconnect_policy.opened(now.ms());
                 self.exclusive.own_began(now.ms());
@@ -360,25 +420,37 @@ impl WriterStream {
                     StreamPhase::Fenced => {}
                 }
             }
-            FeedEvent::Closed { kind, reason, .. } => {
+            SubscriptionEvent::Closed { kind, reason, .. } => {
                 self.exclusive.own_ended(kind, now.ms());
                 self.reporter.subscription_lost(kind, &reason, now);
                 self.closed_at_ms = now.ms();
                 self.disconnected(now);
             }
-            FeedEvent::ConnectFailed { kind, reason, attempt, retry_in_ms } => {
+            SubscriptionEvent::ConnectFailed { kind, reason, attempt, retry_in_ms } => {
                 self.exclusive.own_ended(kind, now.ms());
                 self.reporter.connect_failed(ConnectFailure { kind, reason: &reason, attempt, retry_in_ms }, now);
             }
-            FeedEvent::GaveUp { reason } => self.reporter.gave_up(&reason, now),
-            FeedEvent::Frames { subscription, frames } => self.take_frames(subscription, frames, now),
+            SubscriptionEvent::GaveUp { reason } => self.reporter.gave_up(&reason, now),
+            SubscriptionEvent::Frames { subscription, frames } => self.take_frames(subscription, frames, now),
+            SubscriptionEvent::Refused { symbols } => {
+                self.refusals.update(&symbols, now.ms());
+                self.marks.refusal_changes += 1;
+            }
+            SubscriptionEvent::Marked { .. } => {}
         }
     }
 
-    fn take_frames(&mut self, subscription: u64, frames: Vec<Frame>, now: Now) {
+    /// Takes frames that have been held back. A hold ends before their connection does.
+    fn take_own_frames(&mut self, frames: Vec<Frame>, now: Now) {
+        if let Some(subscription) = self.numbering.socket().filter(|_| !frames.is_empty() && !self.is_leaving) {
+            self.take_frames(subscription, frames, now);
+        }
+    }
+
+    pub(crate) fn take_frames(&mut self, subscription: u64, frames: Vec<Frame>, now: Now) {
         let bytes = frames.iter().map(|frame| frame.payload.len()).sum();
         self.reporter.received(frames.len(), bytes, now);
-        let reader = self.event_times.as_ref().filter(|_| self.numbering.socket() == Some(subscription));
+        let reader = self.settings.event_times.as_ref().filter(|_| self.numbering.socket() == Some(subscription));
         let mark = reader.and_then(|reader| self.lag.sample(reader, &frames, now));
         let numbering = &mut self.numbering;
         let identity = &self.settings.identity;
@@ -419,7 +491,7 @@ impl WriterStream {
 
     /// Handles a message from the standby at `node`. Returns false if the session must end, after a protocol error or
     /// when too much is held back.
-    pub(crate) fn handle_standby_message(&mut self, message: StandbyMessage, node: NodeId, now: Now) -> bool {
+    fn handle_standby_message(&mut self, message: StandbyMessage, node: NodeId, now: Now) -> bool {
         let StreamPhase::Owner(owner) = &mut self.phase else { return true };
         if self.is_leaving {
             return true;
@@ -476,6 +548,7 @@ impl WriterStream {
 
     /// Notes that the relay session has ended.
     pub(crate) fn relay_ended(&mut self, now: Now) {
+        self.holds.forget_relayed();
         let stood = match &mut self.phase {
             StreamPhase::Owner(owner) => {
                 let stood = owner.connected_standby().is_some();
@@ -498,11 +571,11 @@ impl WriterStream {
     }
 
     /// Returns the next message for the open relay session.
-    pub(crate) fn next_message(&mut self) -> Option<RelayMessage> {
+    pub(crate) fn next_message(&mut self) -> Option<PeerMessage> {
         let id = self.id();
         match &mut self.phase {
-            StreamPhase::Owner(owner) => owner.next_message().map(|message| RelayMessage::ToStandby(id, message)),
-            StreamPhase::Standby(standby) => standby.next_message().map(|message| RelayMessage::ToOwner(id, message)),
+            StreamPhase::Owner(owner) => owner.next_message().map(|message| PeerMessage::ToStandby(id, message)),
+            StreamPhase::Standby(standby) => standby.next_message().map(|message| PeerMessage::ToOwner(id, message)),
             StreamPhase::Initialising(_) | StreamPhase::Fenced => None,
         }
     }
@@ -516,11 +589,11 @@ impl WriterStream {
     }
 
     /// Returns the next message for the second standby.
-    pub(crate) fn next_for_second_standby(&mut self, now: Now) -> Option<RelayMessage> {
+    pub(crate) fn next_for_second_standby(&mut self, now: Now) -> Option<PeerMessage> {
         let id = self.id();
         let owner = self.owner()?;
         let message = owner.recent_commits.as_mut()?.take_message(&owner.offsets, now.ms())?;
-        Some(RelayMessage::ToStandby(id, message))
+        Some(PeerMessage::ToStandby(id, message))
     }
 
     /// Records the result of a Kafka probe, which this stream may have requested.
@@ -542,12 +615,14 @@ impl WriterStream {
             for notice in notices {
                 self.reporter.notice(&notice, now);
             }
-            for reported in owner.order.iter_mut().flat_map(|order| order.due_reports(now)) {
-                self.reporter.numbers(&reported, now);
+            for reported in owner.order.as_mut().map(|order| order.due_reports(now)).unwrap_or_default() {
+                owner.arrived.extend(reported.is_filled.then(|| (owner.merge.next_sequence() - 1, reported.read_ms)));
+                self.reporter.numbers(reported, now);
             }
             if let Some((why, pointer)) = owner.order.as_mut().and_then(|order| order.due_unnumbered(now)) {
                 self.reporter.unnumbered(why, pointer, now);
             }
         }
+        self.record_gaps();
     }
 }

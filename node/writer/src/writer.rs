@@ -12,7 +12,6 @@
 pub(crate) mod backoff;
 pub(crate) mod batch_limit;
 pub(crate) mod commit_interval;
-mod completeness;
 mod excluded;
 mod membership;
 mod producer_init;
@@ -31,12 +30,12 @@ use twinfeed_dedup::{FrameCounts, MergeStatus};
 use self::{excluded::ExcludedStreams, round_robin::RoundRobin};
 use crate::{
     Epoch, NodeId, StreamId,
-    frame::FeedEvent,
-    frame::Frame,
-    io::{Input, KafkaNotice, Now, Output, RelayMessage, TickSnapshot},
+    deprecated::Released,
+    frame::SubscriptionEvent,
+    io::{ConnectionSlot, KafkaNotice, Now, PeerMessage, TickSnapshot, WriterInput, WriterOutput},
     report::WriterReport,
-    settings::StreamSettings,
-    stream::{WriterStream, tick::TickActions},
+    settings::StreamConfig,
+    stream::{WriterStream, holds::Traffic, tick::TickActions},
     writer::backoff::ProducerLosses,
     writer::batch_limit::{BatchLimit, SentBatch},
     writer::commit_interval::CommitInterval,
@@ -101,19 +100,21 @@ pub struct Writer {
     /// the Kafka clients would be most of an idle writer's cost.
     has_read: bool,
     is_draining: bool,
+    /// The streams of a drained writer have been given their last checkpoints.
+    has_last_checkpoints: bool,
     /// This node's connections supply marks.
     has_marks: bool,
-    /// The connections that the last tick has found should send a ping.
-    ping_requests: Vec<(StreamId, u64)>,
+    pub(crate) released: Released,
     /// The time of the latest input.
     now: Now,
-    outputs: Vec<Output>,
+    outputs: Vec<WriterOutput>,
 }
 
 impl Writer {
     /// Creates a writer with these streams and no role. `seed` drives its ids and jitter, and must be unique per writer.
-    pub fn new(streams: impl IntoIterator<Item = StreamSettings>, seed: u64) -> Self {
-        let streams: Vec<StreamSettings> = streams.into_iter().collect();
+    #[doc(hidden)]
+    pub fn with_streams(streams: impl IntoIterator<Item = StreamConfig>, seed: u64) -> Self {
+        let streams: Vec<StreamConfig> = streams.into_iter().collect();
         let asked_interval_us = streams.iter().filter_map(|settings| settings.commit_interval_us).min();
         Self {
             streams: streams
@@ -141,80 +142,143 @@ impl Writer {
             second_standby_queue: RoundRobin::default(),
             has_read: false,
             is_draining: false,
+            has_last_checkpoints: false,
             has_marks: false,
-            ping_requests: Vec::new(),
+            released: Released::default(),
             now: Now { us: 0, wall_ns: 0 },
             outputs: Vec::new(),
         }
     }
 
+    /// Declares that this node's connections supply marks. Otherwise a connection is presumed to be alive when a frame is
+    /// read, and a loss on a half-open connection or behind a paused process can lie outside its gap.
+    #[must_use]
+    pub fn with_marks(mut self) -> Self {
+        self.has_marks = true;
+        for stream in self.streams.values_mut() {
+            stream.expect_marks();
+        }
+        self
+    }
+
+    /// Applies a change that tests the ledger to the streams that this writer has now.
+    #[cfg(feature = "faults")]
+    pub fn experiment(&mut self, experiment: twinfeed_dedup::Experiment) {
+        for stream in self.streams.values_mut() {
+            stream.experiment(experiment);
+        }
+    }
+
     /// Processes one input and returns the outputs, which must be executed in order.
-    pub fn step(&mut self, input: Input, now: Now) -> Vec<Output> {
+    #[doc(hidden)]
+    pub fn handle(&mut self, input: WriterInput, now: Now) -> Vec<WriterOutput> {
         self.now = now;
+        self.release_holds_for(&input, now);
         match input {
-            Input::Assume(assigned) => self.assume(assigned, now),
-            Input::Join(settings) => self.join(*settings, now),
-            Input::Resumes { stream, since_ms } => self.with(stream, now, |stream, _| stream.resumes(since_ms)),
-            Input::TopicPause { .. } => {}
-            Input::Configure(settings) => self.configure(*settings, now),
-            Input::Revise { stream, revision } => {
-                self.with(stream, now, |stream, _| stream.revise(revision));
-                self.retry_failed(stream, now);
+            WriterInput::Assume(assigned) => self.assume(assigned, now),
+            WriterInput::Join(settings) => self.join(*settings, now),
+            WriterInput::Resumes { stream, since_ms } => self.with(stream, now, |stream, _| stream.resumes(since_ms)),
+            WriterInput::Evidence { stream, found } => {
+                self.with(stream, now, |stream, _| stream.take_evidence(*found, now))
             }
-            Input::Feeds { stream, feeds } => self.with(stream, now, |stream, _| stream.set_feeds(feeds)),
-            Input::Resubscribes(stream) => self.with(stream, now, |stream, _| stream.resubscribes()),
-            Input::Retarget { stream, topic } => self.retarget(stream, topic, now),
-            Input::Leave { stream, at_once } => self.leave(stream, at_once, now),
-            Input::Fed { stream, event } => self.fed(stream, event, now),
-            Input::Backfilled { stream, found } => self.with(stream, now, |stream, _| stream.backfilled(found, now)),
-            Input::Spilled { stream, news } => self.with(stream, now, |stream, _| stream.spilled(news, now)),
-            Input::StandInFed { stream, event } => {
-                self.with(stream, now, |stream, _| stream.handle_local_secondary_event(event, now))
+            WriterInput::Configure(settings) => self.configure(*settings, now),
+            WriterInput::Revise(settings) => self.revise(*settings, now),
+            WriterInput::NamesAdded { stream, names } => self.with(stream, now, |stream, _| stream.names_added(&names)),
+            WriterInput::Resubscribes(stream) => self.with(stream, now, |stream, _| stream.resubscribes()),
+            WriterInput::Retarget { stream, topic } => self.retarget(stream, topic, now),
+            WriterInput::Leave { stream, at_once } => self.leave(stream, at_once, now),
+            WriterInput::Fed { stream, slot, event } => self.fed(stream, slot, event, now),
+            WriterInput::BookFetched { stream, hold, result } => {
+                self.with(stream, now, |it, _| it.book_fetched(hold, result, now))
             }
-            Input::StandbyConnected { node } => {
+            WriterInput::ArchiveAnswered { stream, ticket, result } => {
+                self.with(stream, now, |it, _| {
+                    it.with_filler(now, |filler, context| filler.fetched(ticket, result, context))
+                });
+            }
+            WriterInput::Scanned { stream, ticket, result } => {
+                self.with(stream, now, |it, _| {
+                    it.with_filler(now, |filler, context| filler.scanned(ticket, result, context))
+                });
+            }
+            WriterInput::Fill { stream, request, period_ms } => self.fill(stream, request, period_ms, now),
+            WriterInput::Recorded { stream, epoch, result } => {
+                self.with(stream, now, |it, _| it.recorded(epoch, result, now))
+            }
+            WriterInput::Recalled { stream, epoch, result } => {
+                self.with(stream, now, |it, _| it.recalled(epoch, result, now))
+            }
+            WriterInput::Flagged { stream, entries, partition, offset } => {
+                self.with(stream, now, |stream, _| stream.flagged(&entries, partition, offset));
+            }
+            WriterInput::AnnounceCompleteness(stream) => self.with(stream, now, |it, _| it.announce_completeness(now)),
+            WriterInput::Spilled { stream, news } => self.with(stream, now, |stream, _| stream.spilled(news, now)),
+            WriterInput::StandbyConnected { node } => {
                 self.standby = Some(node);
                 self.all(now, |stream, _| stream.standby_connected(now));
             }
-            Input::OwnerConnected { in_reserve } => {
+            WriterInput::OwnerConnected { in_reserve } => {
                 self.has_owner = true;
                 self.all(now, |stream, _| stream.owner_connected(in_reserve));
             }
-            Input::ReserveConnected => self.all(now, |stream, _| stream.second_standby_connected()),
-            Input::FromStandby { stream, message } => {
-                let Some(node) = self.standby else { return Vec::new() };
-                let mut makes_sense = true;
-                self.with(stream, now, |stream, _| makes_sense = stream.handle_standby_message(message, node, now));
-                if !makes_sense {
-                    self.end_relay(now);
+            WriterInput::ReserveConnected => self.all(now, |stream, _| stream.second_standby_connected()),
+            WriterInput::FromStandby { stream, message } => {
+                if let Some(node) = self.standby {
+                    self.with(stream, now, |stream, _| stream.receive(Traffic::FromStandby(message, node), now));
                 }
             }
-            Input::FromOwner { stream, message } => {
-                let mut makes_sense = true;
-                self.with(stream, now, |stream, random| {
-                    makes_sense = stream.handle_owner_message(message, random, now)
+            WriterInput::Ledger { stream, body } => {
+                self.with(stream, now, |it, _| it.receive(Traffic::Ledger(body), now))
+            }
+            WriterInput::FromOwner { stream, message } => {
+                self.with(stream, now, |it, random| {
+                    it.must_end_relay |= !it.handle_owner_message(message, random, now)
                 });
-                if !makes_sense {
-                    self.end_relay(now);
-                }
             }
-            Input::RelayEnded => self.relay_ended(now),
-            Input::Opened(result) => self.opened(result, now),
-            Input::Found(found) => self.handle_lookups(found, now),
-            Input::Written(result) => self.written(result, now),
-            Input::KafkaNotice(notice) => self.kafka_notice(notice, now),
-            Input::KafkaAnswered(reached) => self.all(now, |stream, _| stream.kafka_answered(reached, now)),
-            Input::Hold { stream, is_held } => self.hold(stream, is_held, now),
-            Input::Cut => self.flush(now),
-            Input::Look(snapshot) => self.tick(&snapshot, now),
-            Input::Drain => {
+            WriterInput::RelayEnded => self.relay_ended(now),
+            WriterInput::Opened(result) => self.opened(result, now),
+            WriterInput::Found(found) => self.handle_lookups(found, now),
+            WriterInput::Written(result) => self.written(result, now),
+            WriterInput::KafkaNotice(notice) => self.kafka_notice(notice, now),
+            WriterInput::KafkaAnswered(reached) => self.all(now, |stream, _| stream.kafka_answered(reached, now)),
+            WriterInput::Hold { stream, is_held } => self.hold(stream, is_held, now),
+            WriterInput::Cut => self.flush(now),
+            WriterInput::Look(snapshot) => self.tick(&snapshot, now),
+            WriterInput::Drain => {
                 self.is_draining = true;
                 self.all(now, |stream, _| stream.end_waits(now));
             }
         }
+        if self.is_draining && self.is_drained() && !std::mem::replace(&mut self.has_last_checkpoints, true) {
+            self.all(now, |stream, _| stream.write_checkpoint(now));
+        }
+        self.take_outputs()
+    }
+
+    pub(crate) fn take_outputs(&mut self) -> Vec<WriterOutput> {
         std::mem::take(&mut self.outputs)
     }
 
-    /// Returns when [`Input::Cut`] is due, or `None` while there is nothing to write or no idle producer.
+    /// Passes on the traffic that waits for a snapshot, before an input changes the state that it belongs to.
+    fn release_holds_for(&mut self, input: &WriterInput, now: Now) {
+        use WriterInput::{
+            Assume, Configure, Drain, Hold, Leave, NamesAdded, RelayEnded, Resubscribes, Revise, StandbyConnected,
+        };
+        match input {
+            Assume(_) | StandbyConnected { .. } | RelayEnded | Drain => {
+                self.all(now, |stream, _| stream.release_holds(now))
+            }
+            Configure(settings) | Revise(settings) => {
+                self.with(settings.stream, now, |stream, _| stream.release_holds(now))
+            }
+            Leave { stream, .. } | Hold { stream, .. } | NamesAdded { stream, .. } | Resubscribes(stream) => {
+                self.with(*stream, now, |stream, _| stream.release_holds(now));
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns when [`WriterInput::Cut`] is due, or `None` while there is nothing to write or no idle producer.
     pub fn flush_at_us(&self) -> Option<u64> {
         let has_work = !self.ready.is_empty() || self.excluded.have_candidates() || self.excluded.any_needs_reinit();
         (self.producer == WriterProducerState::Idle && has_work).then_some(self.next_flush_us)
@@ -222,9 +286,12 @@ impl Writer {
 
     /// Returns the next message for the open relay session, serving the streams in turn. Call it whenever the session
     /// has capacity. Messages are kept until they are taken, and resent in later sessions until the peer has them.
-    pub fn next_message(&mut self) -> Option<RelayMessage> {
+    #[doc(hidden)]
+    pub fn next_for_peer(&mut self) -> Option<PeerMessage> {
         while let Some(id) = self.relay_queue.next() {
-            if let Some(message) = self.streams.get_mut(&id).and_then(|stream| stream.next_message()) {
+            let Some(stream) = self.streams.get_mut(&id) else { continue };
+            let ledger = stream.next_ledger_message(self.now).map(|body| PeerMessage::Ledger(id, body));
+            if let Some(message) = ledger.or_else(|| stream.next_message()) {
                 self.relay_queue.add(id);
                 return Some(message);
             }
@@ -233,7 +300,8 @@ impl Writer {
     }
 
     /// Returns the next message for the second standby. A message that is not taken is soon superseded.
-    pub fn next_for_second_standby(&mut self, now: Now) -> Option<RelayMessage> {
+    #[doc(hidden)]
+    pub fn next_for_second_peer(&mut self, now: Now) -> Option<PeerMessage> {
         while let Some(id) = self.second_standby_queue.next() {
             if let Some(message) = self.streams.get_mut(&id).and_then(|stream| stream.next_for_second_standby(now)) {
                 return Some(message);
@@ -288,30 +356,32 @@ impl Writer {
         self.streams.get_mut(&stream).map(|stream| stream.take_committed()).unwrap_or_default()
     }
 
-    /// Merges the first frames of an event of this node's subscription, and then writes `frame`, which comes from another
-    /// connection, directly after them. Returns false if it cannot be written there. The rest of the event must follow as
-    /// [`Input::Fed`].
-    pub fn insert(&mut self, stream: StreamId, before: (u64, Vec<Frame>), frame: Frame, now: Now) -> bool {
-        let (subscription, frames) = before;
-        let mut is_written = false;
-        self.with(stream, now, |stream, _| is_written = stream.insert(subscription, frames, frame, now));
-        is_written
+    /// Returns the time through which the stream is complete or its gaps are reported, in Unix ms; on an owner.
+    pub fn complete_through_ms(&self, stream: StreamId) -> Option<u64> {
+        self.streams.get(&stream)?.complete_through_ms(self.now)
     }
 
     // --- streams ---------------------------------------------------------------------------------------------------
 
+    pub(crate) fn stream(&self, id: StreamId) -> Option<&WriterStream> {
+        self.streams.get(&id).map(Box::as_ref)
+    }
+
     /// Applies `action` to one stream, then collects its outputs and updates the writer's bookkeeping.
-    fn with(&mut self, id: StreamId, now: Now, action: impl FnOnce(&mut WriterStream, &mut SplitMix64)) {
+    pub(crate) fn with(&mut self, id: StreamId, now: Now, action: impl FnOnce(&mut WriterStream, &mut SplitMix64)) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         action(stream, &mut self.random);
         stream.take_notices(now);
         self.outputs.extend(stream.take_local_secondary_output(now));
         self.outputs.extend(stream.take_block_output());
-        self.outputs.extend(stream.take_spill_requests(now).map(|order| Output::Spill { stream: id, order }));
-        self.outputs.extend(stream.next_backfill(now));
-        self.outputs.extend(stream.take_events(now).into_iter().map(Output::Event));
+        self.outputs.extend(stream.take_spill_requests(now).map(|order| WriterOutput::Spill { stream: id, order }));
+        self.outputs.append(&mut stream.outputs);
+        self.outputs.extend(stream.take_events(now).into_iter().map(WriterOutput::Event));
+        if std::mem::take(&mut stream.must_end_relay) {
+            return self.end_relay(now);
+        }
         if stream.has_left() {
-            return self.remove(id);
+            return self.remove(id, now);
         }
         if stream.has_ready() && !self.excluded.contains(id) && !self.held.contains(&id) {
             self.ready.insert(id);
@@ -321,17 +391,28 @@ impl Writer {
         self.relay_queue.add(id);
     }
 
-    fn fed(&mut self, id: StreamId, event: FeedEvent, now: Now) {
-        let has_frames = matches!(event, FeedEvent::Frames { .. });
-        self.with(id, now, |stream, _| stream.handle_feed_event(event, now));
+    fn fed(&mut self, id: StreamId, slot: ConnectionSlot, event: SubscriptionEvent, now: Now) {
+        let has_frames = slot == ConnectionSlot::Primary && matches!(event, SubscriptionEvent::Frames { .. });
+        self.with(id, now, |stream, _| stream.receive(Traffic::Fed(slot, event), now));
         if has_frames {
             self.note_first_frames();
         }
     }
 
+    fn fill(&mut self, stream: StreamId, request: u64, period_ms: (u64, u64), now: Now) {
+        if !self.streams.contains_key(&stream) {
+            self.outputs.push(WriterOutput::FillEnded {
+                stream,
+                request,
+                result: Err(crate::fill::FillError::Interrupted),
+            });
+        }
+        self.with(stream, now, |stream, _| stream.request_fill(request, period_ms, now));
+    }
+
     fn note_first_frames(&mut self) {
         if !std::mem::replace(&mut self.has_read, true) && matches!(self.stage, WriterStage::Standby(_)) {
-            self.outputs.push(Output::WarmUp);
+            self.outputs.push(WriterOutput::WarmUp);
         }
     }
 
@@ -364,7 +445,7 @@ impl Writer {
 
     /// Ends the shared relay session after a protocol error or an overflow in one stream.
     fn end_relay(&mut self, now: Now) {
-        self.outputs.push(Output::EndRelay);
+        self.outputs.push(WriterOutput::EndRelay);
         self.relay_ended(now);
     }
 
@@ -383,7 +464,6 @@ impl Writer {
         self.request_lookups(now);
         let producing = self.producer != WriterProducerState::None;
         let mut probe_kafka = false;
-        self.ping_requests.clear();
         for (id, connection) in &snapshot.lines {
             let mut actions = TickActions::default();
             self.with(*id, now, |stream, _| {
@@ -393,16 +473,21 @@ impl Writer {
                 self.second_standby_queue.add(*id);
             }
             probe_kafka |= actions.probe_kafka;
-            self.ping_requests.extend(actions.pings.into_iter().flatten().map(|socket| (*id, socket)));
+            let pings = actions.pings.into_iter().flatten();
+            self.outputs.extend(pings.map(|subscription| WriterOutput::Ping { stream: *id, subscription }));
+            // One stream at a time holds its traffic back for a further connection.
+            if actions.is_refresh_due && !self.streams.values().any(|stream| stream.is_refreshing()) {
+                self.with(*id, now, |stream, _| stream.begin_refresh(now));
+            }
             self.reconnect(*id, actions.reconnect);
-            self.outputs.extend(actions.away_ms.map(|for_ms| Output::StayAway { stream: *id, for_ms }));
+            self.outputs.extend(actions.away_ms.map(|for_ms| WriterOutput::StayAway { stream: *id, for_ms }));
         }
         if probe_kafka {
-            self.outputs.push(Output::AskKafka);
+            self.outputs.push(WriterOutput::AskKafka);
         }
     }
 
     fn reconnect(&mut self, stream: StreamId, reason: Option<String>) {
-        self.outputs.extend(reason.map(|reason| Output::Reconnect { stream, reason }));
+        self.outputs.extend(reason.map(|reason| WriterOutput::Reconnect { stream, reason }));
     }
 }

@@ -10,7 +10,7 @@ const DEPTH_MAX: usize = 16;
 /// Maximum number of leaves. Further ones are ignored.
 const LEAVES_MAX: usize = 1_024;
 
-pub(super) struct Leaves<'a> {
+pub(crate) struct Leaves<'a> {
     values: BTreeMap<String, &'a str>,
     /// The document's structure: its pointers without array indices.
     structure: BTreeSet<String>,
@@ -18,7 +18,7 @@ pub(super) struct Leaves<'a> {
 
 impl<'a> Leaves<'a> {
     /// Parses a document. Returns `None` unless it is a JSON object or array.
-    pub(super) fn of(bytes: &'a [u8]) -> Option<Self> {
+    pub(crate) fn of(bytes: &'a [u8]) -> Option<Self> {
         let document: &RawValue = serde_json::from_slice(bytes).ok()?;
         if !document.get().starts_with(['{', '[']) {
             return None;
@@ -52,6 +52,24 @@ impl<'a> Leaves<'a> {
     /// Returns whether both documents have the same structure.
     pub(super) fn is_like(&self, other: &Self) -> bool {
         self.structure == other.structure
+    }
+
+    /// Returns the pointers, without array indices, that only this document has.
+    pub(crate) fn members_not_in(&self, other: &Self) -> Vec<String> {
+        self.structure.difference(&other.structure).cloned().collect()
+    }
+
+    /// Returns the pointers at which this document has `null`, and the other one a value or a structure.
+    pub(crate) fn null_unlike(&self, other: &Self) -> Vec<String> {
+        let has_value = |pointer: &String| {
+            let below = format!("{pointer}/");
+            other.values.iter().any(|(known, value)| known == pointer && *value != "null" || known.starts_with(&below))
+        };
+        self.values
+            .iter()
+            .filter(|(pointer, value)| **value == "null" && has_value(pointer))
+            .map(|(pointer, _)| pointer.clone())
+            .collect()
     }
 
     /// Returns the percentage of leaves that are equal in both.

@@ -1,9 +1,11 @@
-//! The gaps that have been reported as events, and that no committed record carries yet.
+//! The entries of the header `tf.gap`: those that no committed record carries yet, and those that are still to be withdrawn.
 
 use crate::completeness::{BatchCompleteness, GapCause, ReportedGap};
 
 /// Maximum number of entries. Further gaps widen the last one.
 const ENTRIES_MAX: usize = 64;
+/// Maximum number of committed entries that can still be withdrawn.
+const FLAGGED_MAX: usize = 128;
 
 #[derive(Debug, Default)]
 pub(crate) struct GapLog {
@@ -17,6 +19,8 @@ pub(crate) struct GapLog {
     batch: BatchCompleteness,
     /// Changes whenever the entries do.
     revision: u64,
+    /// The gaps that committed records list and do not withdraw.
+    flagged: Vec<ReportedGap>,
 }
 
 impl GapLog {
@@ -109,7 +113,44 @@ impl GapLog {
     pub(crate) fn committed(&mut self) {
         self.revision += self.sent as u64;
         self.committed = self.committed.saturating_add(self.sent as u32);
-        self.entries.drain(..std::mem::take(&mut self.sent));
+        for (_, entry) in self.entries.drain(..std::mem::take(&mut self.sent)) {
+            apply(&mut self.flagged, entry);
+        }
+        self.flagged.drain(..self.flagged.len().saturating_sub(FLAGGED_MAX));
+    }
+
+    pub(crate) fn committed_count(&self) -> u32 {
+        self.committed
+    }
+
+    pub(crate) fn flagged(&self) -> &[ReportedGap] {
+        &self.flagged
+    }
+
+    /// Adds the gaps that the records of earlier epochs list.
+    pub(crate) fn inherit_flagged(&mut self, gaps: &[ReportedGap]) {
+        for gap in &gaps[gaps.len().saturating_sub(FLAGGED_MAX)..] {
+            if !self.flagged.contains(gap) {
+                self.flagged.push(*gap);
+            }
+        }
+    }
+
+    /// Returns the entries that have no withdrawal yet.
+    pub(crate) fn open(&self) -> Vec<ReportedGap> {
+        let mut open = self.flagged.clone();
+        self.unwritten().for_each(|entry| apply(&mut open, entry));
+        open
+    }
+}
+
+/// Adds a gap, or removes the one that a withdrawal names.
+fn apply(gaps: &mut Vec<ReportedGap>, entry: ReportedGap) {
+    let gap = ReportedGap { filled: false, ..entry };
+    if !entry.filled {
+        gaps.push(gap);
+    } else if let Some(index) = gaps.iter().position(|known| *known == gap) {
+        gaps.remove(index);
     }
 }
 

@@ -1,15 +1,15 @@
-//! The bodies of [`Relayed::Ledger`](crate::Relayed::Ledger), as JSON. Nodes of different releases exchange them: never
+//! The bodies of [`PeerMessage::Ledger`](crate::PeerMessage::Ledger), as JSON. Nodes of different releases exchange them: never
 //! rename a field, and add only fields that may be ignored.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use twinfeed_dedup::{Confirmation, Mark};
 
-use crate::completeness::ReportedGap;
+use crate::{completeness::ReportedGap, history::Symbol};
 
 /// All that is known about the standby's subscription, after the frames that were sent before this message. The first
 /// message of a session is empty, and says only that this standby supplies marks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct StandbyMarks {
     pub(crate) subscription: u64,
@@ -21,11 +21,14 @@ pub(crate) struct StandbyMarks {
     pub(crate) alive_ms: Option<u64>,
     /// In the first message of a session: the subscription, if any, that has all its channels and a position in the topic.
     pub(crate) continuing: Option<u64>,
+    /// The symbols that the server refuses on its connection.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) refused: Vec<Symbol>,
 }
 
 impl StandbyMarks {
     /// Returns the marks, for an owner that has received the message at this time.
-    pub(crate) fn marks(self, now_ms: u64) -> impl Iterator<Item = Mark> {
+    pub(crate) fn marks(&self, now_ms: u64) -> impl Iterator<Item = Mark> + use<> {
         let confirmation = match (self.is_acknowledged, self.is_single_request) {
             (true, _) => Confirmation::Acknowledged,
             (false, true) => Confirmation::SingleRequest,
@@ -48,6 +51,9 @@ pub(crate) struct OwnerLedger {
     pub(crate) unwritten: Vec<ReportedGap>,
     /// A decision waits for an `Alive` mark at or after this time, on the owner's clock.
     pub(crate) mark_wanted_ms: Option<u64>,
+    /// The stream has been complete since this Unix time, and the checkpoint topic has all that is known about earlier times.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unrecorded_since_ms: Option<u64>,
 }
 
 pub(crate) fn encode(message: &impl Serialize) -> Bytes {

@@ -4,7 +4,6 @@
 //! The owner passes its own subscription's frames through here and merges the output. Frames from the standby are noted
 //! when they are written. Nothing is dropped here: after a timeout a frame is released without its predecessors. Pure.
 
-mod backfill;
 mod channel;
 mod holes;
 mod standby;
@@ -17,13 +16,11 @@ use std::{
 
 use twinfeed_dedup::{Fingerprint, Frame, MessageIdentity, SequenceFields, SequenceRange};
 
-use crate::{io::Now, settings::OrderSettings, stream::payload::Payload};
+use crate::{io::Now, settings::SequenceWaits, stream::payload::Payload};
 
-pub use backfill::BackfillRange;
-use backfill::BackfillState;
 use channel::{SequenceChannel, SequenceStep};
-pub(crate) use holes::SequenceReport;
-use holes::{Hole, SequenceHoles, name};
+use holes::{Hole, SequenceHoles};
+pub(crate) use holes::{SequenceReport, channel_name};
 pub(crate) use unnumbered::Unnumbered;
 use unnumbered::UnnumberedWatch;
 
@@ -36,7 +33,7 @@ const CHANNELS_MAX: usize = 65_536;
 #[derive(Debug)]
 pub(crate) struct SequenceOrder {
     numbered: Arc<SequenceFields>,
-    settings: OrderSettings,
+    settings: SequenceWaits,
     channels: BTreeMap<u128, SequenceChannel>,
     /// The held-back frames, oldest first.
     waits: VecDeque<HeldBackFrame>,
@@ -45,7 +42,6 @@ pub(crate) struct SequenceOrder {
     /// Frames that are ready to be merged.
     ready: VecDeque<Frame<Payload>>,
     holes: SequenceHoles,
-    backfill: BackfillState,
     unnumbered: UnnumberedWatch,
     /// When a standby last reviewed its holes.
     reviewed_ms: u64,
@@ -61,7 +57,7 @@ struct HeldBackFrame {
 
 impl SequenceOrder {
     /// Returns `None` unless messages are identified by sequence numbers.
-    pub(crate) fn of(identity: &MessageIdentity, settings: OrderSettings) -> Option<Self> {
+    pub(crate) fn of(identity: &MessageIdentity, settings: SequenceWaits) -> Option<Self> {
         let MessageIdentity::Numbered(numbered) = identity else { return None };
         Some(Self {
             numbered: numbered.clone(),
@@ -72,13 +68,12 @@ impl SequenceOrder {
             waiting_bytes: 0,
             ready: VecDeque::new(),
             holes: SequenceHoles::default(),
-            backfill: BackfillState::default(),
             unnumbered: UnnumberedWatch::default(),
             reviewed_ms: 0,
         })
     }
 
-    pub(crate) fn configure(&mut self, settings: OrderSettings) {
+    pub(crate) fn configure(&mut self, settings: SequenceWaits) {
         self.settings = settings;
     }
 
@@ -120,6 +115,11 @@ impl SequenceOrder {
             self.note(range, payload, now_ms, false);
             self.release_successors(range.channel, now_ms);
         }
+    }
+
+    /// Notes a message from the archive, and returns whether it has a number.
+    pub(crate) fn fills(&mut self, payload: &[u8]) -> bool {
+        self.numbered.range(payload).map(|range| self.holes.fill(range)).is_some()
     }
 
     /// Returns whether this node's subscription has delivered the frame and it is being held back.
@@ -210,7 +210,12 @@ impl SequenceOrder {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 if !is_full {
-                    new.insert(SequenceChannel::new(name(&self.numbered, &payload.bytes), range, read_ms, now_ms));
+                    new.insert(SequenceChannel::new(
+                        channel_name(&self.numbered, &payload.bytes),
+                        range,
+                        read_ms,
+                        now_ms,
+                    ));
                 }
                 return;
             }

@@ -29,6 +29,7 @@ impl StreamOwner {
             payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame);
         let is_level = self.merge.is_level_with_own() && self.order.as_ref().is_none_or(|order| order.is_empty());
         if is_level {
+            self.inserted_through = self.merge.next_sequence();
             self.merge.add_generated(fingerprint, bytes, payload);
         }
         is_level
@@ -38,36 +39,26 @@ impl StreamOwner {
         self.merge.knows(payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame.clone()).fingerprint)
     }
 
-    /// Writes messages that the topic lacked when it was read, and returns the sequence of the last such record while
-    /// that is not committed.
-    pub(crate) fn write_archived(&mut self, frames: Vec<Frame>) -> Option<u64> {
+    /// Writes messages that the topic lacks, and returns how many. One that a subscription has just delivered is left out.
+    pub(crate) fn write_archived(&mut self, frames: Vec<Frame>, now_ms: u64) -> u64 {
+        let first = self.merge.next_sequence();
         for frame in frames {
             let twinfeed_dedup::Frame { fingerprint, bytes, payload, .. } =
                 payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame);
-            if let Some(order) = &mut self.order {
-                order.fills(&payload.bytes);
-                // A request for a hole in the numbers may have fetched the same message meanwhile.
-                if self.merge.knows(fingerprint) {
-                    continue;
-                }
+            if self.order.as_mut().is_some_and(|order| order.fills(&payload.bytes)) {
+                // A subscription may still deliver this number.
+                self.merge.add(fingerprint, bytes, payload, now_ms);
+            } else {
+                self.merge.add_generated(fingerprint, bytes, payload);
             }
-            self.archived_through = self.merge.next_sequence();
-            self.merge.add_generated(fingerprint, bytes, payload);
         }
-        Some(self.archived_through).filter(|last| *last > self.merge.committed_through())
+        let written = self.merge.next_sequence() - first;
+        self.archived_through = if written > 0 { first + written - 1 } else { self.archived_through };
+        written
     }
 
-    /// Writes the found messages whose sequence numbers are missing, and returns their count.
-    pub(crate) fn backfill(&mut self, found: Vec<Frame>, now_ms: u64) -> usize {
-        let Some(order) = &mut self.order else { return 0 };
-        let mut written = 0;
-        for frame in found {
-            let twinfeed_dedup::Frame { fingerprint, bytes, payload, .. } =
-                payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame);
-            if order.fills(&payload.bytes) && self.merge.add(fingerprint, bytes, payload, now_ms) {
-                written += 1;
-            }
-        }
-        written
+    /// Returns whether every message from the archive has been committed, or dropped.
+    pub(crate) fn has_written_archived(&self) -> bool {
+        self.archived_through <= self.merge.committed_through()
     }
 }

@@ -68,13 +68,21 @@ impl StreamOwner {
         }
     }
 
-    /// Returns the state of the ledger if the standby does not have it. It precedes any ack that is due.
-    pub(crate) fn next_ledger(&mut self, gaps: &GapLog, now: Now) -> Option<OwnerLedger> {
-        let complete_through_ms = self.complete_through_ms(now).map(|through_ms| gaps.bound(through_ms));
-        let standby = self.standby.as_mut().filter(|it| matches!(it.session, OwnerSessionState::Established))?;
-        let state = (self.merge.complete_through_ms(), standby.mark_wanted_ms, gaps.revision());
-        (standby.ledger_sent.replace(state) != Some(state)).then(|| OwnerLedger {
-            complete_through_ms,
+    /// Returns whether the standby lacks the state of the ledger.
+    pub(crate) fn owes_ledger(&self, gaps: &GapLog) -> bool {
+        let standby = self.standby.as_ref().filter(|it| matches!(it.session, OwnerSessionState::Established));
+        standby.is_some_and(|it| {
+            it.ledger_sent != Some((self.merge.complete_through_ms(), it.mark_wanted_ms, gaps.revision()))
+        })
+    }
+
+    /// Returns that state. It precedes any ack that is due.
+    pub(crate) fn next_ledger(&mut self, gaps: &GapLog, complete_through_ms: Option<u64>) -> Option<OwnerLedger> {
+        let standby = self.standby.as_mut()?;
+        standby.ledger_sent = Some((self.merge.complete_through_ms(), standby.mark_wanted_ms, gaps.revision()));
+        Some(OwnerLedger {
+            complete_through_ms: complete_through_ms.map(|through_ms| gaps.bound(through_ms)),
+            unrecorded_since_ms: self.recorder.unrecorded_since_ms(),
             // The standby does not have the messages that filled a gap.
             unwritten: gaps.unwritten().filter(|gap| !gap.filled).collect(),
             mark_wanted_ms: standby.mark_wanted_ms,

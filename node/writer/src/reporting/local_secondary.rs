@@ -4,7 +4,7 @@ use twinfeed_dedup::MergeStatus;
 
 use super::StreamReporter;
 use crate::{
-    frame::FeedEvent,
+    frame::SubscriptionEvent,
     io::Now,
     report::{ConnectionCounters, LocalSecondaryReport, SubscriptionReport},
 };
@@ -33,22 +33,22 @@ impl StreamReporter {
         }
     }
 
-    pub(crate) fn local_secondary_event(&mut self, event: &FeedEvent, now: Now) {
+    pub(crate) fn local_secondary_event(&mut self, event: &SubscriptionEvent, now: Now) {
         let brought = &mut self.report.tally.stand_in;
         let (kind, text) = match event {
-            FeedEvent::Frames { frames, .. } => {
+            SubscriptionEvent::Frames { frames, .. } => {
                 brought.received += frames.len() as u64;
                 brought.received_bytes += frames.iter().map(|frame| frame.payload.len() as u64).sum::<u64>();
                 return;
             }
-            FeedEvent::Opened { subscription, .. } => {
+            SubscriptionEvent::Opened { subscription, .. } => {
                 ("subscription.opened", format!("subscription {subscription:016x} (local secondary) is connected"))
             }
-            FeedEvent::Closed { kind, reason, .. } => {
+            SubscriptionEvent::Closed { kind, reason, .. } => {
                 brought.reconnects[*kind as usize] += 1;
                 ("subscription.lost", format!("the local secondary's connection ended: {reason}"))
             }
-            FeedEvent::ConnectFailed { kind, reason, attempt, retry_in_ms } => {
+            SubscriptionEvent::ConnectFailed { kind, reason, attempt, retry_in_ms } => {
                 brought.reconnects[*kind as usize] += 1;
                 if *attempt != 1 && !attempt.is_multiple_of(10) {
                     return;
@@ -56,7 +56,8 @@ impl StreamReporter {
                 let text = format!("attempt {attempt} of the local secondary: {reason}; next in {retry_in_ms} ms");
                 ("subscription.refused", text)
             }
-            FeedEvent::GaveUp { reason } => {
+            SubscriptionEvent::Marked { .. } | SubscriptionEvent::Refused { .. } => return,
+            SubscriptionEvent::GaveUp { reason } => {
                 let name = &self.connector;
                 let text = format!(
                     "the owner's second connection stopped reconnecting: {reason}; the first continues; fix the cause, then run: \

@@ -2,25 +2,29 @@
 
 use super::{StreamReporter, bounds};
 use crate::{
-    completeness::{GapCause, ReportedGap},
+    completeness::GapCause,
     gaps::sequence::{SequenceReport, Unnumbered},
+    history::GapRecord,
     io::Now,
 };
 
 impl StreamReporter {
     /// Reports sequence numbers that are missing, or that have arrived after being reported missing.
-    pub(crate) fn numbers(&mut self, reported: &SequenceReport, now: Now) {
+    pub(crate) fn numbers(&mut self, reported: SequenceReport, now: Now) {
         let kind = if reported.is_gap { "gap" } else { "gap.filled" };
         if reported.is_gap {
             self.count_gap(now);
-        }
-        let gap = ReportedGap::new(reported.read_ms.0, reported.read_ms.1, GapCause::MissingNumbers);
-        if reported.is_gap || reported.is_filled {
-            self.gaps.add(ReportedGap { filled: reported.is_filled, ..gap }, 0);
+            let (from_ms, to_ms) = reported.read_ms;
+            let symbols = reported.by_channel.keys().filter(|channel| !channel.is_empty()).cloned().collect();
+            let cause = GapCause::MissingNumbers;
+            self.log(
+                GapRecord { from_ms, to_ms, cause, symbols, numbers: reported.by_channel, ..GapRecord::default() },
+                0,
+            );
         }
         let [from, to] = bounds(reported.read_ms.0, reported.read_ms.1);
-        let attributes = [("count", reported.count.to_string()), ("numbers", reported.numbers.clone()), from, to];
-        self.event(kind, reported.text.clone(), &attributes, now);
+        let attributes = [("count", reported.count.to_string()), ("numbers", reported.numbers), from, to];
+        self.event(kind, reported.text, &attributes, now);
     }
 
     /// Reports that no sequence numbers are found at `pointer`.
@@ -36,11 +40,5 @@ impl StreamReporter {
             ),
         };
         self.event("sequence.unreadable", text, &[("pointer", pointer.to_owned())], now);
-    }
-
-    /// Reports a failed backfill request.
-    pub(crate) fn not_backfilled(&mut self, why: &str, now: Now) {
-        let text = format!("could not fetch missing messages from twinfeed.backfill.url: {why}");
-        self.event("backfill.failed", text, &[], now);
     }
 }

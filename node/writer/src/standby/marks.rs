@@ -65,7 +65,7 @@ impl StreamStandby {
             is_acknowledged: confirmation == Some(Confirmation::Acknowledged),
             is_single_request: confirmation == Some(Confirmation::SingleRequest),
             alive_ms: marks.alive_ms.and_then(|at_ms| self.marks.owner_ms(at_ms)),
-            continuing: None,
+            ..StandbyMarks::default()
         })
     }
 

@@ -3,8 +3,13 @@
 
 use twinfeed_dedup::{Delivery, Merge, RecordId, ToStandby};
 
-use super::{WriterStream, payload::INSPECTOR, phase::StreamPhase, takeover::TopicReading};
-use crate::{Epoch, io::Now, owner::StreamOwner, relay::OwnerMessage};
+use super::{
+    WriterStream,
+    payload::INSPECTOR,
+    phase::{InitPhase, StreamPhase},
+    takeover::TopicReading,
+};
+use crate::{io::Now, owner::StreamOwner, relay::OwnerMessage};
 
 impl WriterStream {
     pub(super) fn is_replayed(&self) -> bool {
@@ -13,7 +18,8 @@ impl WriterStream {
 
     /// Makes the stream a live owner that reads again from the end of the topic, instead of using the frames that it holds.
     /// There is a gap from `through_ms` only if the feed does not replay from there.
-    pub(super) fn resume(&mut self, epoch: Epoch, reading: TopicReading, through_ms: u64, now: Now) {
+    pub(super) fn resume(&mut self, init: InitPhase, reading: TopicReading, through_ms: u64, now: Now) {
+        let InitPhase { epoch, history, .. } = init;
         let TopicReading { found, tail_records } = reading;
         let after_hole = std::mem::take(&mut self.after_hole);
         let (ahead, tail) = found.tail.into_iter().partition(|record| after_hole.contains(&record.id));
@@ -22,6 +28,7 @@ impl WriterStream {
         merge.inspect(INSPECTOR);
         self.prepare_ledger(&mut merge);
         let mut owner = StreamOwner::new(epoch, &self.settings, merge, found.offsets, found.payload_bytes_max);
+        self.begin_history(&mut owner, history, Some(through_ms), now);
         let through_ms = owner.clock.inherit(through_ms, now);
         owner.merge.continue_from(through_ms, false, through_ms);
         self.numbers = None;

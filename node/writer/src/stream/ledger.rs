@@ -4,7 +4,12 @@ use bytes::Bytes;
 use twinfeed_dedup::{Mark, Side};
 
 use super::{WriterStream, phase::StreamPhase};
-use crate::{event::Event, gaps::messages, io::Now};
+use crate::{
+    event::Event,
+    gaps::messages::{self, StandbyMarks},
+    history::CLOCK_TOLERANCE_MS,
+    io::{Now, TopicEvidence},
+};
 
 impl WriterStream {
     pub(crate) fn expect_marks(&mut self) {
@@ -24,8 +29,7 @@ impl WriterStream {
         if self.numbering.socket() != Some(socket) {
             return self.local_secondary_marked(socket, mark, now);
         }
-        self.inbox.consumed();
-        let mark = self.lag.dated_back(mark, self.event_times.is_some());
+        let mark = self.lag.dated_back(mark, self.settings.event_times.is_some());
         self.apply_mark(mark, now);
     }
 
@@ -57,10 +61,18 @@ impl WriterStream {
 
     /// Returns the next ledger message for the other end of the relay.
     pub(crate) fn next_ledger_message(&mut self, now: Now) -> Option<Bytes> {
+        let through_ms = self
+            .as_owner()
+            .filter(|owner| owner.owes_ledger(&self.reporter.gaps))
+            .map(|_| self.complete_through_ms(now));
         match &mut self.phase {
-            StreamPhase::Owner(owner) => owner.next_ledger(&self.reporter.gaps, now).map(|it| messages::encode(&it)),
+            StreamPhase::Owner(owner) => {
+                owner.next_ledger(&self.reporter.gaps, through_ms?).map(|it| messages::encode(&it))
+            }
             StreamPhase::Standby(standby) if self.has_marks => {
-                standby.next_marks(now.ms()).map(|marks| messages::encode(&marks))
+                let marks = standby.next_marks(now.ms())?;
+                let refused = self.refusals.since(u64::MAX - 1).cloned().collect();
+                Some(messages::encode(&StandbyMarks { refused, ..marks }))
             }
             _ => None,
         }
@@ -68,6 +80,7 @@ impl WriterStream {
 
     /// Returns the connections whose mark a decision waits for.
     pub(super) fn connections_to_ping(&mut self, now: Now) -> [Option<u64>; 2] {
+        let wants_marks = std::mem::take(&mut self.wants_marks);
         let (primary, local_secondary) = match &mut self.phase {
             StreamPhase::Owner(owner) => {
                 let has_local_secondary = owner.has_local_secondary();
@@ -79,12 +92,37 @@ impl WriterStream {
             StreamPhase::Standby(standby) => (standby.wants_ping(self.marks, now.ms()), false),
             StreamPhase::Initialising(_) | StreamPhase::Fenced => (false, false),
         };
-        [self.numbering.socket().filter(|_| primary), self.local_secondary.socket().filter(|_| local_secondary)]
+        [
+            self.numbering.socket().filter(|_| primary || wants_marks),
+            self.local_secondary.socket().filter(|_| local_secondary || wants_marks),
+        ]
     }
 
-    pub(crate) fn topic_is_complete_through(&mut self, at_ms: u64) {
-        if let StreamPhase::Initialising(init) = &mut self.phase {
-            init.complete_through_ms = init.complete_through_ms.max(Some(at_ms).filter(|at_ms| *at_ms > 0));
+    /// Notes from where a new owner continues. A time ahead of this clock proves nothing, unless Kafka's clock agreed with it.
+    pub(crate) fn take_evidence(&mut self, found: TopicEvidence, now: Now) {
+        self.after_hole = found.after_hole;
+        let StreamPhase::Initialising(init) = &mut self.phase else { return };
+        let is_credible = |at_ms: &u64| init.redundant.is_some() || *at_ms <= now.wall_ms() + CLOCK_TOLERANCE_MS;
+        let stated =
+            init.complete_through_ms.into_iter().chain(Some(found.complete_through_ms).filter(|at_ms| *at_ms > 0));
+        init.is_clock_doubtful |= stated.clone().any(|at_ms| !is_credible(&at_ms));
+        let stated_ms = stated.filter(is_credible).max();
+        if stated_ms != init.complete_through_ms {
+            init.history.unrecorded_since_ms = None;
+        }
+        init.complete_through_ms = stated_ms;
+        let Some(checkpoint) = found.checkpoint else { return };
+        init.history.last_records = checkpoint.last_records;
+        if checkpoint.through_ms > init.complete_through_ms {
+            init.complete_through_ms = checkpoint.through_ms;
+            init.history.unrecorded_since_ms = None;
+            init.history.flagged = checkpoint.flagged;
+            // No header has reported these yet, and the next one says that the stream is complete beyond them.
+            for gap in checkpoint.unflagged.into_iter().filter(|gap| !gap.filled) {
+                if self.reporter.gaps.unwritten().all(|known| known != gap) {
+                    self.reporter.gaps.add(gap, 0);
+                }
+            }
         }
     }
 
@@ -93,13 +131,6 @@ impl WriterStream {
         if let Some(owner) = self.owner() {
             let is_standby_first = owner.has_standby() && !owner.has_local_secondary();
             owner.merge.names_added(if is_standby_first { Side::Standby } else { Side::Own }, names);
-        }
-    }
-
-    pub(crate) fn complete_through_ms(&self, now: Now) -> Option<u64> {
-        match &self.phase {
-            StreamPhase::Owner(owner) => owner.complete_through_ms(now),
-            _ => None,
         }
     }
 

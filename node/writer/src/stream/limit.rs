@@ -4,7 +4,7 @@ mod notices;
 
 use super::WriterStream;
 use crate::{
-    io::{Now, Output},
+    io::{Now, WriterOutput},
     settings::WhenFull,
     stream::phase::StreamPhase,
 };
@@ -13,7 +13,7 @@ use crate::{
 pub(super) struct BufferLimitState {
     /// Reading from the feed is paused.
     is_blocked: bool,
-    output: Option<Output>,
+    output: Option<WriterOutput>,
     pub(super) early_notices: notices::EarlyNotices,
 }
 
@@ -70,12 +70,12 @@ impl WriterStream {
     fn block(&mut self, is_blocked: bool, now: Now) {
         if std::mem::replace(&mut self.limit.is_blocked, is_blocked) != is_blocked {
             self.reporter.blocked(is_blocked, now);
-            self.limit.output = Some(Output::Block { stream: self.settings.stream, is_blocked });
+            self.limit.output = Some(WriterOutput::Block { stream: self.settings.stream, is_blocked });
         }
     }
 
     /// Takes the pending output that pauses or resumes the feed.
-    pub(crate) fn take_block_output(&mut self) -> Option<Output> {
+    pub(crate) fn take_block_output(&mut self) -> Option<WriterOutput> {
         self.limit.output.take()
     }
 }

@@ -8,10 +8,12 @@ use twinfeed_dedup::{Mark, SubscriptionId};
 use super::WriterStream;
 use crate::{
     feed_lag::ConnectionLag,
-    frame::{EndKind, FeedEvent},
-    io::{ConnectionSnapshot, Now, Output},
+    frame::{EndKind, SubscriptionEvent},
+    gaps::refusals::Refusals,
+    io::{ConnectionSlot, ConnectionSnapshot, Now, WriterOutput},
     stream::phase::StreamPhase,
     subscription::inbox::InboxProgress,
+    subscription::known_marks::KnownMarks,
     subscription::numbering::FrameNumbering,
     subscription::reconnect::{ReconnectPolicy, SubscriptionLag},
 };
@@ -19,6 +21,7 @@ use crate::{
 /// Time without a standby before the local secondary opens. A new owner's standby usually connects sooner. A lost
 /// standby is remembered for longer: see `STANDBY_SILENT_MAX_MS`.
 const NO_STANDBY_MS_MIN: u64 = 3_000;
+const SLOT: ConnectionSlot = ConnectionSlot::LocalSecondary;
 
 #[derive(Debug, Default)]
 pub(super) struct LocalSecondary {
@@ -26,7 +29,7 @@ pub(super) struct LocalSecondary {
     no_standby_since_ms: Option<u64>,
     connection: Option<SecondaryConnection>,
     /// The pending output for its connection.
-    output: Option<Output>,
+    output: Option<WriterOutput>,
 }
 
 #[derive(Debug, Default)]
@@ -34,6 +37,8 @@ struct SecondaryConnection {
     numbering: FrameNumbering,
     inbox: InboxProgress,
     lag: ConnectionLag,
+    marks: KnownMarks,
+    refusals: Refusals,
     reconnect_policy: ReconnectPolicy,
     /// The connection was opened with earlier settings.
     is_outdated: bool,
@@ -50,6 +55,11 @@ impl LocalSecondary {
         self.connection.as_ref().and_then(|connection| connection.numbering.socket())
     }
 
+    /// Returns the refused symbols and the marks of its live connection.
+    pub(super) fn refusals(&self) -> Option<(&Refusals, KnownMarks)> {
+        self.connection.as_ref().filter(|it| it.numbering.live().is_some()).map(|it| (&it.refusals, it.marks))
+    }
+
     /// Marks the connection as outdated. It carries the stream while the primary reconnects, and reconnects afterwards.
     pub(super) fn configure(&mut self) {
         if let Some(connection) = &mut self.connection {
@@ -59,7 +69,7 @@ impl LocalSecondary {
 }
 
 impl WriterStream {
-    pub(crate) fn handle_local_secondary_event(&mut self, event: FeedEvent, now: Now) {
+    pub(crate) fn handle_local_secondary_event(&mut self, event: SubscriptionEvent, now: Now) {
         let (StreamPhase::Owner(owner), Some(connection)) = (&mut self.phase, &mut self.local_secondary.connection)
         else {
             return;
@@ -67,17 +77,19 @@ impl WriterStream {
         connection.inbox.consumed();
         self.reporter.local_secondary_event(&event, now);
         match event {
-            FeedEvent::Opened { subscription, .. } => {
+            SubscriptionEvent::Opened { subscription, .. } => {
                 connection.reconnect_policy.opened(now.ms());
                 connection.lag.reconnected();
+                (connection.marks, connection.refusals) = Default::default();
                 owner.local_secondary_subscription(Some(connection.numbering.opened(subscription)), now.ms());
             }
-            FeedEvent::Closed { .. } => {
+            SubscriptionEvent::Closed { .. } => {
                 connection.numbering.closed();
                 owner.local_secondary_subscription(None, now.ms());
             }
-            FeedEvent::Frames { subscription, frames } => {
-                let mark = self.event_times.as_ref().and_then(|reader| connection.lag.sample(reader, &frames, now));
+            SubscriptionEvent::Frames { subscription, frames } => {
+                let mark =
+                    self.settings.event_times.as_ref().and_then(|reader| connection.lag.sample(reader, &frames, now));
                 let numbering = &mut connection.numbering;
                 let identity = &self.settings.identity;
                 let frames = frames.into_iter().filter_map(|frame| numbering.number(subscription, frame, identity));
@@ -86,7 +98,10 @@ impl WriterStream {
                     owner.merge.mark(SubscriptionId(subscription), mark, now.ms());
                 }
             }
-            FeedEvent::ConnectFailed { .. } | FeedEvent::GaveUp { .. } => {}
+            SubscriptionEvent::Refused { symbols } => connection.refusals.update(&symbols, now.ms()),
+            SubscriptionEvent::ConnectFailed { .. }
+            | SubscriptionEvent::GaveUp { .. }
+            | SubscriptionEvent::Marked { .. } => {}
         }
     }
 
@@ -96,7 +111,8 @@ impl WriterStream {
         let (StreamPhase::Owner(owner), Some(connection)) = (&mut self.phase, connection) else { return };
         connection.inbox.consumed();
         if owner.has_local_secondary() {
-            let mark = connection.lag.dated_back(mark, self.event_times.is_some());
+            let mark = connection.lag.dated_back(mark, self.settings.event_times.is_some());
+            connection.marks.note(mark);
             owner.merge.mark(SubscriptionId(socket), mark, now.ms());
         }
     }
@@ -116,7 +132,7 @@ impl WriterStream {
                 owner.begin_local_secondary(self.has_marks);
                 self.reporter.local_secondary_opened(now);
                 self.local_secondary.connection = Some(SecondaryConnection::default());
-                self.local_secondary.output = Some(Output::ConnectStandIn(self.settings.stream));
+                self.local_secondary.output = Some(WriterOutput::Connect { stream: self.settings.stream, slot: SLOT });
             }
             return;
         };
@@ -125,7 +141,8 @@ impl WriterStream {
             return owner.end_local_secondary();
         }
         let Some(snapshot) = snapshot else { return };
-        owner.local_secondary_caught_up(connection.inbox.tick(snapshot.waiting, now.ms()));
+        let held_since_ms = self.holds.since_ms().unwrap_or(u64::MAX);
+        owner.local_secondary_caught_up(connection.inbox.tick(snapshot.waiting, now.ms()).min(held_since_ms));
         self.reporter.local_secondary_status(&snapshot.subscription);
         let report = self.reporter.report();
         let compared = match report.lines.standby_behind_ms {
@@ -145,23 +162,23 @@ impl WriterStream {
         };
         let kind = EndKind::Restart;
         let reason = why.to_owned();
-        self.reporter.local_secondary_event(&FeedEvent::Closed { subscription: 0, kind, reason }, now);
+        self.reporter.local_secondary_event(&SubscriptionEvent::Closed { subscription: 0, kind, reason }, now);
         *connection = SecondaryConnection {
             reconnect_policy: std::mem::take(&mut connection.reconnect_policy),
             ..SecondaryConnection::default()
         };
         owner.local_secondary_subscription(None, now.ms());
-        self.local_secondary.output = Some(Output::ConnectStandIn(self.settings.stream));
+        self.local_secondary.output = Some(WriterOutput::Connect { stream: self.settings.stream, slot: SLOT });
     }
 
     /// Takes the pending output for the local secondary's connection. Called after every input for the stream.
-    pub(crate) fn take_local_secondary_output(&mut self, now: Now) -> Option<Output> {
+    pub(crate) fn take_local_secondary_output(&mut self, now: Now) -> Option<WriterOutput> {
         let is_wanted = matches!(&self.phase, StreamPhase::Owner(owner) if owner.has_local_secondary());
         if !is_wanted && self.local_secondary.connection.is_some() {
             let goes_on = matches!(self.phase, StreamPhase::Owner(_)) && !self.is_leaving;
             self.local_secondary = LocalSecondary::default();
             self.reporter.local_secondary_closed(goes_on, now);
-            return Some(Output::DisconnectStandIn(self.settings.stream));
+            return Some(WriterOutput::Disconnect { stream: self.settings.stream, slot: SLOT });
         }
         self.local_secondary.output.take()
     }

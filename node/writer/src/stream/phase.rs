@@ -2,7 +2,13 @@
 
 use twinfeed_dedup::{Retention, SubscriptionId};
 
-use crate::{Epoch, io::TailFrom, owner::StreamOwner, standby::StreamStandby, stream::payload::Payload};
+use crate::{
+    Epoch,
+    io::TailFrom,
+    owner::StreamOwner,
+    standby::StreamStandby,
+    stream::{history::HistoryStart, payload::Payload},
+};
 
 /// The current phase of a stream. All streams of a writer have the same role.
 #[derive(Debug)]
@@ -41,6 +47,9 @@ pub(crate) struct InitPhase {
     pub(crate) is_reconciled: bool,
     /// The time through which the former owner or its records say that the topic is complete, in Unix milliseconds.
     pub(crate) complete_through_ms: Option<u64>,
+    /// The topic has times that are ahead of this node's clock.
+    pub(crate) is_clock_doubtful: bool,
+    pub(crate) history: HistoryStart,
 }
 
 impl InitPhase {
@@ -55,6 +64,8 @@ impl InitPhase {
             lacking: None,
             is_reconciled: false,
             complete_through_ms: None,
+            is_clock_doubtful: false,
+            history: HistoryStart::default(),
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::{
     io::{AssignedRole, LookupPlan, Now, Offsets, TailFrom},
     report::Role,
     standby::StreamStandby,
+    stream::history::HistoryStart,
     stream::payload::{INSPECTOR, Payload},
     stream::phase::{InitPhase, StreamPhase},
     writer::rng::SplitMix64,
@@ -22,6 +23,9 @@ impl WriterStream {
         let mut missing = 0;
         let assigned = by_writer.since(self.settings.since);
         self.settle_spill(assigned);
+        if self.as_owner().is_some_and(|owner| assigned != AssignedRole::Owner { epoch: owner.epoch }) {
+            self.end_ownership(now);
+        }
         let phase = std::mem::replace(&mut self.phase, StreamPhase::Fenced);
         self.phase = match (phase, assigned) {
             (StreamPhase::Standby(standby), AssignedRole::Owner { epoch }) => {
@@ -80,6 +84,12 @@ impl WriterStream {
         reconnect
     }
 
+    /// Writes an owner's last checkpoint, and ends its fills.
+    pub(crate) fn end_ownership(&mut self, now: Now) {
+        self.write_checkpoint(now);
+        self.end_fills();
+    }
+
     /// Keeps the stream at this epoch or above, also in a writer with a lower one.
     pub(crate) fn keep_epoch(&mut self, epoch: Epoch) {
         self.settings.since = self.settings.since.max(epoch);
@@ -108,6 +118,7 @@ impl WriterStream {
             discarded_at_ms,
             lacking,
             complete_through_ms: owner_ledger.complete_through_ms,
+            history: HistoryStart { unrecorded_since_ms: owner_ledger.unrecorded_since_ms, ..HistoryStart::default() },
             ..InitPhase::new(epoch, retention, tail_from)
         }
     }
@@ -138,7 +149,9 @@ impl WriterStream {
 
     /// Ends the role because the assignment has changed; nothing more may be written. The frames are not needed either,
     /// as the new owner retained its own copies.
-    pub(crate) fn depose(&mut self) {
+    pub(crate) fn depose(&mut self, now: Now) {
+        self.release_holds(now);
+        self.end_ownership(now);
         self.cancel_reconciliation();
         self.phase = StreamPhase::Fenced;
     }

@@ -1,11 +1,14 @@
 //! Takes one stream from an initialised producer to a live owner: in a first start, a takeover, or a recovery within
 //! the same epoch. All decisions that depend on the topic's tail are made here.
 
-use twinfeed_dedup::{Confirmation, Mark, Merge, Retention, Side, TakeoverTimes};
+use twinfeed_dedup::{
+    Confirmation, Fingerprint, Mark, Merge, RecordId, Retention, Side, SubscriptionId, TailRecord, TakeoverTimes,
+};
 
 use super::WriterStream;
 use crate::{
     gaps::clock::LedgerClock,
+    history::CursorRecord,
     io::{Now, StreamTopicState, TailFrom},
     owner::StreamOwner,
     stream::payload::{INSPECTOR, Payload},
@@ -27,6 +30,12 @@ impl WriterStream {
     /// Resumes the stream from the state of its topic, once the producer is initialised.
     pub(crate) fn opened(&mut self, mut topic_state: StreamTopicState, now: Now) {
         let init = if let StreamPhase::Initialising(init) = &self.phase { Some(init) } else { None };
+        if let Some(init) =
+            init.filter(|init| self.is_replayed() && init.redundant.is_none() && topic_state.tail.is_empty())
+        {
+            // Retention has removed the records that the feed is about to replay.
+            topic_state.tail = init.history.last_records.iter().map(tail_record).collect();
+        }
         let through_ms = init.and_then(|init| self.complete_through(init, &topic_state, now)).or(self.read_since_ms);
         let resumes =
             self.is_replayed() && init.is_some_and(|init| init.redundant.is_none()) && !topic_state.tail.is_empty();
@@ -45,7 +54,7 @@ impl WriterStream {
                 self.spill.keep(|_| false);
                 let reading = TopicReading { found: topic_state, tail_records };
                 match through_ms.filter(|_| resumes) {
-                    Some(through_ms) => self.resume(init.epoch, reading, through_ms, now),
+                    Some(through_ms) => self.resume(init, reading, through_ms, now),
                     None => self.go_live(init, reading, through_ms, now),
                 }
             }
@@ -55,14 +64,16 @@ impl WriterStream {
                 // Recovery within the same epoch: the tail shows how much of the batch in flight was committed. The rest
                 // stays in flight and is written again.
                 owner.set_end_offsets(offsets);
-                if let Some(committed) = owner.committed_in_tail(&tail) {
-                    self.reporter.committed(&committed, None, now);
+                let committed = owner.committed_in_tail(&tail);
+                if let Some(committed) = &committed {
+                    self.reporter.committed(committed, None, now);
                 }
                 // No event if the producer was lost through another stream or a slow commit: this stream had no problem.
                 if self.reporter.has_problem() {
                     self.reporter.live(owner.epoch, tail_records, owner.merge.status().ready_records, now);
                 }
                 self.phase = StreamPhase::Owner(owner);
+                self.note_committed(&committed.unwrap_or_default(), now);
             }
             other => self.phase = other,
         }
@@ -71,7 +82,7 @@ impl WriterStream {
     /// Returns the time through which the topic is known to be complete, in Unix milliseconds; `None` if the stream has not
     /// been written.
     pub(super) fn complete_through(&self, init: &InitPhase, topic_state: &StreamTopicState, now: Now) -> Option<u64> {
-        if init.complete_through_ms.is_some() {
+        if init.complete_through_ms.is_some() || init.is_clock_doubtful {
             return init.complete_through_ms;
         }
         // An older release wrote the records. The last one may belong to a preamble, which proves nothing.
@@ -101,7 +112,8 @@ impl WriterStream {
     pub(super) fn go_live(&mut self, init: InitPhase, reading: TopicReading, through_ms: Option<u64>, now: Now) {
         let TopicReading { found, tail_records } = reading;
         let StreamTopicState { tail, offsets, last_received_at_ms, payload_bytes_max } = found;
-        let InitPhase { epoch, retention, last_owner_message_ms, .. } = init;
+        let InitPhase { epoch, retention, last_owner_message_ms, history, .. } = init;
+        let inherited_ms = through_ms;
         let live = self.numbering.live();
         let mut clock = LedgerClock::default();
         let through_ms = through_ms.map(|through_ms| clock.inherit(through_ms, now));
@@ -150,6 +162,7 @@ impl WriterStream {
             owner.own_mark(mark, now.ms());
         }
         owner.merge.report_open_gap(now.ms());
+        self.begin_history(&mut owner, history, inherited_ms, now);
         if let Some(at_ms) = self.marks.alive_ms {
             owner.own_mark(Mark::Alive { at_ms }, now.ms());
         }
@@ -187,5 +200,16 @@ impl WriterStream {
             merge.frame(frame, at_ms);
         }
         merge
+    }
+}
+
+fn tail_record(record: &CursorRecord) -> TailRecord {
+    let (epoch, sequence) = record.record;
+    TailRecord {
+        id: RecordId { epoch, sequence },
+        fingerprint: Fingerprint::from_u128(record.fingerprint.0),
+        subscription: SubscriptionId(record.subscription),
+        index: record.index,
+        acknowledged: false,
     }
 }

@@ -25,6 +25,7 @@ pub(crate) struct TickActions {
     pub(crate) notify_second_standby: bool,
     /// The connections that should send a ping.
     pub(crate) pings: [Option<u64>; 2],
+    pub(crate) is_refresh_due: bool,
 }
 
 impl WriterStream {
@@ -38,7 +39,10 @@ impl WriterStream {
     ) -> TickActions {
         let mut actions = TickActions::default();
         let mut away_until_ms = None;
-        let read_through_ms = self.inbox.tick(snapshot.waiting, now.ms());
+        let book_waits = self.tick_holds(now);
+        // Held traffic has not been read, so its connection must not be taken for silent.
+        let read_through_ms =
+            self.inbox.tick(snapshot.waiting, now.ms()).min(self.holds.since_ms().unwrap_or(u64::MAX));
         match &mut self.phase {
             StreamPhase::Owner(owner) => {
                 if producing && owner.in_flight.is_empty() {
@@ -76,7 +80,12 @@ impl WriterStream {
         }
         self.tick_local_secondary(snapshot.stand_in.as_deref(), now);
         self.limit(now);
+        self.take_notices(now);
+        self.tick_fills(now);
+        self.tick_history(now);
         actions.pings = self.connections_to_ping(now);
+        actions.pings[0] = actions.pings[0].or(self.numbering.socket().filter(|_| book_waits));
+        actions.is_refresh_due = self.is_refresh_due(now);
         actions.away_ms = self.suspension.update(away_until_ms, now.ms());
         actions.reconnect = self.reconnect_reason(now);
         self.reporter.tick(&snapshot.subscription, kafka_connected, now);
@@ -89,7 +98,7 @@ impl WriterStream {
         let is_connected = self.numbering.live().is_some();
         let repeated_ms = owner.and_then(|owner| owner.merge.repeated_data_ms());
         FeedObservations {
-            lag_ms: self.lag.lag_ms(now).filter(|_| is_connected && self.event_times.is_some()),
+            lag_ms: self.lag.lag_ms(now).filter(|_| is_connected && self.settings.event_times.is_some()),
             ignores_pings: is_connected && self.marks.ignores_pings,
             repeats_data: repeated_ms.is_some_and(|at_ms| now.ms() < at_ms + REPEAT_SHOWN_MS),
             lacks_numbers: owner

@@ -7,6 +7,8 @@ pub(crate) struct KnownMarks {
     pub(crate) subscribed: Option<(u64, Confirmation)>,
     pub(crate) alive_ms: Option<u64>,
     pub(crate) ignores_pings: bool,
+    /// How often the refused symbols have changed. A standby sends them with its marks.
+    pub(crate) refusal_changes: u32,
 }
 
 impl KnownMarks {

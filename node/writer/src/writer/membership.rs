@@ -6,13 +6,13 @@
 use super::{Writer, WriterStage};
 use crate::{
     StreamId,
-    io::{AssignedRole, Now, Output},
-    settings::StreamSettings,
+    io::{AssignedRole, Now, WriterOutput},
+    settings::StreamConfig,
     stream::WriterStream,
 };
 
 impl Writer {
-    pub(super) fn join(&mut self, settings: StreamSettings, now: Now) {
+    pub(super) fn join(&mut self, settings: StreamConfig, now: Now) {
         let id = settings.stream;
         let stream = self.streams.entry(id).or_insert_with(|| Box::new(WriterStream::new(settings)));
         if self.has_marks {
@@ -41,11 +41,20 @@ impl Writer {
         });
     }
 
-    pub(super) fn configure(&mut self, settings: StreamSettings, now: Now) {
+    pub(super) fn configure(&mut self, settings: StreamConfig, now: Now) {
         let id = settings.stream;
         self.with(id, now, |stream, _| stream.configure(settings, now));
         self.retry_failed(id, now);
         self.update_commit_interval();
+    }
+
+    pub(super) fn revise(&mut self, settings: StreamConfig, now: Now) {
+        let id = settings.stream;
+        let is_new = self.stream(id).is_some_and(|stream| stream.config().revision != settings.revision);
+        self.with(id, now, |stream, _| stream.revise(settings, now));
+        if is_new {
+            self.retry_failed(id, now);
+        }
     }
 
     /// Changes a stream's topic. A lookup of the former topic that is still in progress is ignored.
@@ -61,16 +70,18 @@ impl Writer {
 
     pub(super) fn leave(&mut self, id: StreamId, at_once: bool, now: Now) {
         if at_once {
-            self.remove(id);
+            self.remove(id, now);
         } else {
             self.with(id, now, |stream, _| stream.leave(now));
         }
     }
 
     /// Removes a stream that has nothing pending, or whose pending messages are abandoned.
-    pub(super) fn remove(&mut self, id: StreamId) {
-        if self.take(id).is_some() {
-            self.outputs.push(Output::Left(id));
+    pub(super) fn remove(&mut self, id: StreamId, now: Now) {
+        if let Some(mut stream) = self.take(id) {
+            stream.end_ownership(now);
+            self.outputs.append(&mut stream.outputs);
+            self.outputs.push(WriterOutput::Left(id));
         }
     }
 

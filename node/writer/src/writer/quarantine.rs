@@ -10,7 +10,7 @@
 use super::{Writer, WriterProducerState, WriterStage};
 use crate::{
     StreamId,
-    io::{Now, Output, Remedy, StreamTopicState, TopicLookups, WriterFailure},
+    io::{Now, Remedy, StreamTopicState, TopicLookups, WriterFailure, WriterOutput},
 };
 
 impl Writer {
@@ -22,7 +22,7 @@ impl Writer {
         let due = self.excluded.due(now.ms());
         let plans: Vec<_> = due.iter().filter_map(|id| self.streams.get(id)?.plan()).collect();
         if !plans.is_empty() {
-            self.outputs.push(Output::Find(plans));
+            self.outputs.push(WriterOutput::Find(plans));
         }
     }
 

@@ -3,7 +3,7 @@
 use super::{Writer, WriterStage, excluded::ExcludedStreams};
 use crate::{
     Epoch, StreamId,
-    io::{AssignedRole, InitPlan, Now, Output},
+    io::{AssignedRole, InitPlan, Now, WriterOutput},
 };
 
 impl Writer {
@@ -32,7 +32,7 @@ impl Writer {
             _ if was == next => {}
             WriterStage::Initialising(epoch) => self.open(epoch, matches!(was, WriterStage::Standby(_)), false),
             WriterStage::Standby(_) if self.has_read && !matches!(was, WriterStage::Standby(_)) => {
-                self.outputs.push(Output::WarmUp)
+                self.outputs.push(WriterOutput::WarmUp)
             }
             _ => {}
         }
@@ -52,13 +52,13 @@ impl Writer {
             }
         }
         self.ready.clear();
-        self.outputs.push(Output::Open(InitPlan { epoch, streams, warm, ask_first }));
+        self.outputs.push(WriterOutput::Open(InitPlan { epoch, streams, warm, ask_first }));
     }
 
     fn drop_relay(&mut self) {
         self.standby = None;
         self.has_owner = false;
-        self.outputs.push(Output::EndRelay);
+        self.outputs.push(WriterOutput::EndRelay);
     }
 
     /// Drops the relay, the producer and pending work. Any write still in flight is fenced by the next owner's init.
@@ -81,7 +81,7 @@ impl Writer {
         self.stage = WriterStage::Fenced;
         self.all(now, |stream, _| {
             stream.reporter.fenced(epoch, now);
-            stream.depose();
+            stream.depose(now);
         });
     }
 }

@@ -6,11 +6,11 @@
 use super::{Writer, WriterProducerState, WriterStage};
 use crate::{
     StreamId,
-    io::{Now, Output},
+    io::{Now, WriterOutput},
 };
 
 impl Writer {
-    /// Handles [`Input::Hold`](crate::Input::Hold). A hold belongs to the id, and outlasts leaving and joining.
+    /// Handles [`WriterInput::Hold`](crate::WriterInput::Hold). A hold belongs to the id, and outlasts leaving and joining.
     pub(super) fn hold(&mut self, id: StreamId, is_held: bool, now: Now) {
         if is_held {
             self.held.insert(id);
@@ -29,12 +29,13 @@ impl Writer {
     /// Moves a stream to a new writer without a role. Given this writer's role, the stream continues in its epoch, as
     /// after the loss of both the producer and the relay session. An owner must wait for [`Writer::is_settled`] first.
     pub fn split_off(&mut self, id: StreamId, now: Now) -> Self {
-        let mut split = Self::new([], self.random.id());
+        let mut split = Self::with_streams([], self.random.id());
         split.has_read = self.has_read;
         split.has_marks = self.has_marks;
         split.now = now;
         self.held.remove(&id);
         if let Some(mut stream) = self.take(id) {
+            stream.release_holds(now);
             stream.relay_ended(now);
             if let WriterStage::Standby(epoch) | WriterStage::Initialising(epoch) | WriterStage::Owner(epoch) =
                 self.stage
@@ -49,7 +50,8 @@ impl Writer {
 
     /// Takes over the streams of a writer that [`Writer::split_off`] has returned. This writer must have the role that
     /// they had, in an epoch that is not above theirs. Its producer and its relay session continue.
-    pub fn absorb(&mut self, split: Self, now: Now) -> Vec<Output> {
+    #[doc(hidden)]
+    pub fn take_over(&mut self, split: Self, now: Now) -> Vec<WriterOutput> {
         self.now = now;
         for (id, stream) in split.streams {
             self.streams.insert(id, stream);

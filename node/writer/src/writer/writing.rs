@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Writer, WriterProducerState};
 use crate::{
     StreamId,
-    io::{CommittedBatch, Now, Output, Remedy, WriterFailure},
+    io::{CommittedBatch, Now, Remedy, StreamBatch, WriterFailure, WriterOutput},
     writer::batch_limit::SentBatch,
     writer::commit_interval::TransactionLoad,
 };
@@ -82,12 +82,12 @@ impl Writer {
         let bytes_max = bytes_max / streams.len().max(1);
         let mut sent = SentBatch::default();
         let records = streams.iter().filter_map(|id| self.streams.get_mut(id)?.send(bytes_max, stamp, &mut sent, now));
-        let records: Vec<_> = records.collect();
+        let records: Vec<StreamBatch> = records.collect();
         if !records.is_empty() {
             self.in_flight = streams;
             self.sent = sent;
             self.producer = WriterProducerState::Writing;
-            self.outputs.push(Output::Write(records));
+            self.outputs.push(WriterOutput::Write(records));
         }
         sent.is_full
     }
@@ -221,7 +221,7 @@ impl Writer {
     pub(super) fn close_producer(&mut self) {
         self.producer = WriterProducerState::None;
         self.excluded.start_over();
-        self.outputs.push(Output::Close);
+        self.outputs.push(WriterOutput::Close);
     }
 }
 

@@ -7,14 +7,18 @@ use std::{
 
 use twinfeed_dedup::{SequenceFields, SequenceRange};
 
-use crate::{reporting::summary::EventSummary, reporting::texts::between};
+use crate::{
+    history::{Intervals, Symbol},
+    reporting::summary::EventSummary,
+    reporting::texts::between,
+};
 
 /// Maximum number of tracked holes, reported or not. The oldest are dropped first.
 const HOLES_MAX: usize = 4_096;
 /// Maximum number of holes listed in one event.
 const NAMED_MAX: usize = 100;
-/// Holes within this many numbers are requested together. Archives typically return a thousand messages at once.
-const NUMBERS_ASKED: u64 = 1_000;
+/// Maximum number of ranges that the gap of one report lists. With more, it lists none.
+const LISTED_MAX: usize = 4_096;
 /// Maximum length of a channel's name, in bytes.
 const NAME_BYTES_MAX: usize = 80;
 
@@ -39,6 +43,7 @@ pub(crate) struct SequenceReport {
     pub(crate) text: String,
     /// Such as `BTCUSDT 5 to 11, ETHUSDT 7`.
     pub(crate) numbers: String,
+    pub(crate) by_channel: BTreeMap<Symbol, Intervals>,
     /// Count of sequence numbers. One message may cover several.
     pub(crate) count: u64,
     /// Receive times of the messages around them, in Unix ms.
@@ -52,8 +57,6 @@ pub(super) struct SequenceHoles {
     /// Unreported holes with their detection time, oldest first; then the reported ones.
     unreported: VecDeque<(u64, (u128, u64))>,
     reported: VecDeque<(u128, u64)>,
-    /// Reported holes that still need a backfill request.
-    to_ask: VecDeque<(u128, u64)>,
     lost: RangeList,
     late: RangeList,
 }
@@ -63,6 +66,7 @@ pub(super) struct SequenceHoles {
 struct RangeList {
     named: Vec<String>,
     unnamed: u64,
+    by_channel: BTreeMap<Symbol, Intervals>,
     summed: EventSummary,
 }
 
@@ -131,59 +135,13 @@ impl SequenceHoles {
         self.holes.retain(|(of, _), _| *of != channel);
     }
 
-    /// Stops waiting for the unreported hole at this position, and queues it for reporting and backfill.
+    /// Stops waiting for the unreported hole at this position, and queues it for reporting.
     fn give_up(&mut self, at: usize) {
         let Some((_, key)) = self.unreported.remove(at) else { return };
         if let Some(hole) = self.holes.get(&key) {
             self.lost.add(hole, key.1, hole.to);
             self.reported.push_back(key);
-            self.to_ask.push_back(key);
-            self.to_ask.drain(..self.to_ask.len().saturating_sub(HOLES_MAX));
         }
-    }
-
-    /// Returns the next range to backfill and the name of its channel. The range spans one hole and those near it. Each
-    /// hole is returned once.
-    pub(super) fn next_to_ask(&mut self) -> Option<(SequenceRange, Arc<str>)> {
-        let mut found: Option<(SequenceRange, Arc<str>)> = None;
-        while let Some(key @ (channel, from)) = self.to_ask.front() {
-            let Some(hole) = self.holes.get(key) else {
-                self.to_ask.pop_front();
-                continue;
-            };
-            match &mut found {
-                None => {
-                    found =
-                        Some((SequenceRange { channel: *channel, from: *from, to: hole.to }, Arc::clone(&hole.name)))
-                }
-                Some((range, _))
-                    if range.channel == *channel && *from > range.to && hole.to - range.from < NUMBERS_ASKED =>
-                {
-                    range.to = hole.to;
-                }
-                Some(_) => break,
-            }
-            self.to_ask.pop_front();
-        }
-        found
-    }
-
-    /// Queues the holes that remain in this range as the next to request.
-    pub(super) fn ask_again(&mut self, SequenceRange { channel, from, to }: SequenceRange) {
-        let rest = self.holes.range((channel, from)..=(channel, to)).map(|(key, _)| *key);
-        rest.rev().for_each(|key| self.to_ask.push_front(key));
-    }
-
-    pub(super) fn ask_for_none(&mut self) {
-        self.to_ask.clear();
-    }
-
-    /// Returns whether a message covers numbers that were reported missing.
-    pub(super) fn lacks(&self, SequenceRange { channel, from, to }: SequenceRange) -> bool {
-        let last = self.holes.range((channel, 0)..=(channel, to)).next_back();
-        last.is_some_and(|(key, hole)| {
-            hole.to >= from && !self.unreported.iter().any(|(_, unreported)| unreported == key)
-        })
     }
 
     /// Returns the due reports: of numbers missing for `wait_ms`, and of those that arrived after being reported.
@@ -191,7 +149,8 @@ impl SequenceHoles {
         while self.unreported.front().is_some_and(|(since_ms, _)| now_ms.saturating_sub(*since_ms) >= wait_ms) {
             self.give_up(0);
         }
-        let lost = self.lost.due(now_ms).map(|(count, numbers, read_ms)| SequenceReport {
+        let lost = self.lost.due(now_ms).map(|(count, numbers, by_channel, read_ms)| SequenceReport {
+            by_channel,
             is_gap: true,
             is_filled: false,
             text: format!(
@@ -202,7 +161,8 @@ impl SequenceHoles {
             count,
             read_ms,
         });
-        let late = self.late.due(now_ms).map(|(count, numbers, read_ms)| SequenceReport {
+        let late = self.late.due(now_ms).map(|(count, numbers, by_channel, read_ms)| SequenceReport {
+            by_channel,
             is_gap: false,
             is_filled: self.holes.values().all(|hole| hole.read_ms.1 < read_ms.0 || hole.read_ms.0 > read_ms.1),
             text: format!("sequence numbers reported missing have arrived and are written out of order: {numbers}"),
@@ -214,10 +174,18 @@ impl SequenceHoles {
     }
 }
 
+/// The count of numbers, their text, their ranges, and the receive times around them.
+type DueRanges = (u64, String, BTreeMap<Symbol, Intervals>, (u64, u64));
+
 impl RangeList {
     fn add(&mut self, hole: &Hole, from: u64, to: u64) {
         let (first_ms, last_ms) = hole.read_ms;
         self.summed.add((to - from).saturating_add(1), first_ms, last_ms, "");
+        if self.unnamed < LISTED_MAX as u64 {
+            self.by_channel.entry(Arc::clone(&hole.name)).or_default().add(from..to.saturating_add(1));
+        } else {
+            self.by_channel.clear();
+        }
         if self.named.len() >= NAMED_MAX {
             self.unnamed += 1;
             return;
@@ -226,19 +194,19 @@ impl RangeList {
         self.named.push(if from == to { format!("{name}{from}") } else { format!("{name}{from} to {to}") });
     }
 
-    fn due(&mut self, now_ms: u64) -> Option<(u64, String, (u64, u64))> {
+    fn due(&mut self, now_ms: u64) -> Option<DueRanges> {
         let (count, from_ms, to_ms) = self.summed.due(now_ms)?;
         let mut numbers = std::mem::take(&mut self.named).join(", ");
         let unnamed = std::mem::take(&mut self.unnamed);
         if unnamed > 0 {
             numbers = format!("{numbers}, and {unnamed} more ranges");
         }
-        Some((count, numbers, (from_ms, to_ms)))
+        Some((count, numbers, std::mem::take(&mut self.by_channel), (from_ms, to_ms)))
     }
 }
 
 /// Returns the display name of a message's channel: its values at the pointers that identify channels.
-pub(super) fn name(numbered: &SequenceFields, payload: &[u8]) -> Arc<str> {
+pub(crate) fn channel_name(numbered: &SequenceFields, payload: &[u8]) -> Arc<str> {
     let Some(document) = Some(numbered.by())
         .filter(|by| !by.is_empty())
         .and_then(|_| serde_json::from_slice::<serde_json::Value>(payload).ok())
@@ -329,28 +297,10 @@ mod tests {
     }
 
     #[test]
-    fn nearby_holes_are_requested_together() {
-        let mut holes = SequenceHoles::default();
-        for (channel, from, to) in [(1, 5, 9), (1, 700, 702), (1, 2_000, 2_000), (2, 5, 5), (1, 2_500, 2_500)] {
-            holes.push(channel, from, hole(to, 0));
-        }
-        holes.due_reports(WAIT_MS, WAIT_MS);
-        let mut asked = Vec::new();
-        while let Some((range, _)) = holes.next_to_ask() {
-            asked.push((range.channel, range.from, range.to));
-        }
-        assert_eq!(asked, [(1, 5, 702), (1, 2_000, 2_500), (2, 5, 5)], "in the order in which they were reported");
-        holes.fill(range(5, 8));
-        holes.ask_again(range(5, 702));
-        assert_eq!(holes.next_to_ask().map(|(range, _)| (range.from, range.to)), Some((9, 702)));
-        assert!(holes.lacks(range(1, 9)) && !holes.lacks(range(5, 8)) && !holes.lacks(range(703, 1_999)));
-    }
-
-    #[test]
     fn a_channel_is_named_by_its_identifying_values() {
         let numbered =
             SequenceFields::new("/n", twinfeed_dedup::Predecessor::Nothing, &["/s", "/a/0"]).expect("pointers");
-        assert_eq!(&*name(&numbered, br#"{"s":"btc","a":[7],"n":1}"#), "btc 7");
-        assert_eq!(&*name(&numbered, br#"{"n":1}"#), "");
+        assert_eq!(&*channel_name(&numbered, br#"{"s":"btc","a":[7],"n":1}"#), "btc 7");
+        assert_eq!(&*channel_name(&numbered, br#"{"n":1}"#), "");
     }
 }

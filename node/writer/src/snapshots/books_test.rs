@@ -1,9 +1,9 @@
 //! Tests of `books`, with a list of labels in place of the topic.
 
 use twinfeed_dedup::Confirmation;
-use twinfeed_model::{connector::Config, frame::FrameKind, spec::FeedOptions};
 
 use super::*;
+use crate::{frame::FrameKind, reader::Reader, snapshots::UpdateNumbers};
 
 /// The topic so far. An update is written as `a2-3`: its symbol, and its first and last number.
 #[derive(Default)]
@@ -42,19 +42,22 @@ struct Market {
 }
 
 impl Market {
-    fn subscribed(symbols: &str, further: &[(&str, &str)]) -> Self {
-        let pairs = [
-            ("twinfeed.symbols", symbols),
-            ("twinfeed.symbol.field", "/s"),
-            ("twinfeed.snapshot.url", "http://127.0.0.1/{symbol}"),
-            ("twinfeed.snapshot.sequence.field", "/id"),
-            ("twinfeed.snapshot.update.sequence.field", "/u"),
-            ("twinfeed.snapshot.update.first.field", "/U"),
-        ];
-        let config: Config =
-            pairs.iter().chain(further).map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        let options = FeedOptions::of(&config);
-        let mut books = Books::new(Arc::new(options.books.unwrap()), &options.symbols.names);
+    fn subscribed(symbols: &str) -> Self {
+        Self::with_limits(symbols, 60, 0)
+    }
+
+    fn with_limits(symbols: &str, requests_per_minute: u64, interval_ms: u64) -> Self {
+        let update = Reader::new(|message| {
+            let update: serde_json::Value = serde_json::from_slice(message).ok()?;
+            Some(UpdateNumbers {
+                symbol: update["s"].as_str()?.to_owned(),
+                first: update["U"].as_u64(),
+                last: update["u"].as_u64()?,
+            })
+        });
+        let rules = BookRules { update, requests_per_minute, interval_ms, digest: 0 };
+        let mut books = Books::new(rules.clone());
+        books.configure(rules, &symbols.split(',').map(Into::into).collect::<Vec<_>>());
         books.mark(Mark::Subscribed { at_ms: 0, confirmation: Confirmation::Acknowledged });
         books.mark(Mark::Alive { at_ms: 0 });
         Self { books, topic: Topic::default(), now_ms: 0 }
@@ -91,7 +94,7 @@ impl Market {
 
 #[test]
 fn a_book_goes_before_the_first_update_that_it_lacks_and_only_its_symbol_waits() {
-    let mut market = Market::subscribed("A,B", &[]);
+    let mut market = Market::subscribed("A,B");
     market.read("a1-1");
     assert_eq!(market.request(), Some((0, "A".to_owned())));
     market.read("a2-3 b1-1 trade a4-6 a7-7");
@@ -104,7 +107,7 @@ fn a_book_goes_before_the_first_update_that_it_lacks_and_only_its_symbol_waits()
 
 #[test]
 fn the_book_of_a_quiet_symbol_waits_for_a_ping_that_was_sent_after_it_arrived() {
-    let mut market = Market::subscribed("A", &[]);
+    let mut market = Market::subscribed("A");
     market.request();
     market.wait(100);
     market.answer(0, 5);
@@ -123,7 +126,7 @@ fn an_outdated_book_is_not_written_and_another_one_is_requested() {
         ("a1-1", "", "updates between it and the next"),
         ("a1-5", "a6-7", "standby's update"),
     ] {
-        let mut market = Market::subscribed("A", &[]);
+        let mut market = Market::subscribed("A");
         market.topic.from_standby.push(from_standby.to_owned());
         market.read(before);
         market.request();
@@ -140,7 +143,7 @@ fn an_outdated_book_is_not_written_and_another_one_is_requested() {
 
 #[test]
 fn a_book_is_fetched_again_after_a_gap_a_break_or_its_interval_and_within_the_rate_limit() {
-    let mut market = Market::subscribed("A", &[("twinfeed.snapshot.interval.ms", "60000")]);
+    let mut market = Market::with_limits("A", 60, 60_000);
     let mut next = 1;
     let mut fetch = |market: &mut Market| {
         let (hold, _) = market.request().expect("a book is due");
@@ -158,17 +161,21 @@ fn a_book_is_fetched_again_after_a_gap_a_break_or_its_interval_and_within_the_ra
     market.wait(59_000);
     fetch(&mut market);
 
-    let mut market = Market::subscribed("A,B,C", &[("twinfeed.snapshot.requests.per.minute", "120")]);
+    let mut market = Market::with_limits("A,B,C", 120, 0);
     let times = (0..20).map(|tick| tick * 50).filter(|now_ms| market.books.next_request(*now_ms).is_some());
     assert_eq!(times.collect::<Vec<_>>(), [0, 500]);
 }
 
 #[test]
 fn a_failure_releases_the_updates_and_honours_the_providers_pause() {
-    let mut market = Market::subscribed("A", &[]);
+    let mut market = Market::subscribed("A");
     market.request();
     market.read("a1-1");
-    market.books.answered(0, Err(FetchFailure { why: "429".into(), pause: Some(Duration::from_secs(9)) }), 0);
+    market.books.answered(
+        0,
+        Err(FetchError { reason: "429".into(), concerns_all: true, retry_after_ms: Some(9_000) }),
+        0,
+    );
     market.wait(0);
     market.wait(8_000);
     assert_eq!((market.written(), market.books.take_failures()), ("a1-1".to_owned(), vec!["A: 429".to_owned()]));
@@ -182,7 +189,7 @@ fn a_failure_releases_the_updates_and_honours_the_providers_pause() {
 
 #[test]
 fn no_book_is_requested_while_no_message_is_recognised_as_an_update() {
-    let mut market = Market::subscribed("A", &[]);
+    let mut market = Market::subscribed("A");
     market.read(&["trade"; UNRECOGNISED_MAX as usize].join(" "));
     assert_eq!((market.request(), market.books.take_failures().len()), (None, 0));
     market.wait(UNRECOGNISED_REPORT_MS);
@@ -194,11 +201,11 @@ fn no_book_is_requested_while_no_message_is_recognised_as_an_update() {
 
 #[test]
 fn a_changed_list_fetches_only_the_new_symbols() {
-    let mut market = Market::subscribed("A", &[]);
+    let mut market = Market::subscribed("A");
     market.request();
     market.read("a6-6");
     market.answer(0, 5);
-    market.books.configure(Arc::clone(market.books.spec()), &["B".to_owned(), "A".to_owned()]);
+    market.books.configure(market.books.rules.clone(), &["B".into(), "A".into()]);
     let requested: Vec<_> = (1..5).filter_map(|second| market.books.next_request(second * 1_000)).collect();
     assert_eq!(requested, [(1, "B".to_owned())]);
 }

@@ -6,27 +6,35 @@
 use std::collections::HashMap;
 
 use twinfeed_dedup::{Fingerprint, FrameKind as Kind, MessageIdentity, Shape};
-use twinfeed_model::{
+
+use crate::{
     frame::{Frame, FrameKind},
-    message_match::MessageMatch,
+    reader::Reader,
 };
 
 /// Why the snapshots have no place, at least so far.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Unplaced {
-    #[error("the connection delivered no message that matches twinfeed.snapshot.match")]
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Unplaced {
     NoSnapshot,
-    #[error("too few updates followed on both connections")]
     NoUpdates,
-    #[error("the update that followed a snapshot was sent more than once")]
     Ambiguous,
 }
 
+impl std::fmt::Display for Unplaced {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::NoSnapshot => "the connection delivered no message that matches twinfeed.snapshot.match",
+            Self::NoUpdates => "too few updates followed on both connections",
+            Self::Ambiguous => "the update that followed a snapshot was sent more than once",
+        })
+    }
+}
+
 /// Returns each snapshot of `further` with the position in `own` before which it belongs, in that order.
-pub(super) fn places(
+pub(crate) fn places(
     further: &[Frame],
-    own: &[&Frame],
-    is_snapshot: &MessageMatch,
+    own: &[Frame],
+    is_snapshot: &Reader<bool>,
     identity: &MessageIdentity,
 ) -> Result<Vec<(usize, Frame)>, Unplaced> {
     let fingerprint = |frame: &Frame| {
@@ -44,7 +52,7 @@ pub(super) fn places(
         shared.iter().flatten().any(|other| other.0 == *shape && other.1 != *fingerprint)
     };
     let mut places = Vec::new();
-    for (index, snapshot) in further.iter().enumerate().filter(|(_, frame)| is_snapshot.is(&frame.payload)) {
+    for (index, snapshot) in further.iter().enumerate().filter(|(_, frame)| is_snapshot.read(&frame.payload)) {
         let following: Vec<_> = shared[index + 1..].iter().flatten().copied().collect();
         let update = following.iter().position(is_update).ok_or(Unplaced::NoUpdates)?;
         let [mut position] = positions[&following[update].1][..] else { return Err(Unplaced::Ambiguous) };
@@ -69,8 +77,8 @@ mod tests {
     fn placed(further: &str, own: &str) -> Result<Vec<(usize, String)>, Unplaced> {
         let frame = |text: &str| Frame { kind: FrameKind::Text, payload: text.to_owned().into(), received_at_ns: 0 };
         let [further, own] = [further, own].map(|list| list.split(',').map(frame).collect::<Vec<_>>());
-        let is_snapshot = MessageMatch::parse("'book'").expect("valid");
-        let places = places(&further, &own.iter().collect::<Vec<_>>(), &is_snapshot, &MessageIdentity::Content)?;
+        let is_snapshot = Reader::new(|message| message.starts_with(b"book"));
+        let places = places(&further, &own, &is_snapshot, &MessageIdentity::Content)?;
         Ok(places.into_iter().map(|(at, frame)| (at, String::from_utf8_lossy(&frame.payload).into_owned())).collect())
     }
 

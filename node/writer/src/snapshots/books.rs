@@ -5,14 +5,12 @@
 //! arrives, it is written once the answer to a later ping shows that no older one is on its way. Times are milliseconds
 //! on the writer's clock.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-use twinfeed_model::{frame::Frame, spec::BookSpec};
-use twinfeed_writer::{Backoff, marks::Mark};
+use twinfeed_dedup::Mark;
+
+use super::{BookRules, breaks::Breaks};
+use crate::{Backoff, completeness::GapCause, fill::FetchError, frame::Frame, history::GapRecord, io::Now};
 
 /// The longest time for which a symbol is held.
 const HOLD_MS_MAX: u64 = 5_000;
@@ -23,8 +21,10 @@ const SYMBOLS_MAX: usize = 65_536;
 const REFUSAL_MS_MAX: u64 = 500;
 /// For a server that answers no pings: a message that is read this long after a book shows that no older update follows.
 const WITHOUT_MARKS_MS: u64 = 1_000;
-/// Requests that are late by up to this time, which is one tick, are made up for.
-const LATE_MS_MAX: u64 = 50;
+/// Requests that are late by up to this time, which is the longest between two ticks, are made up for.
+const LATE_MS_MAX: u64 = 200;
+/// The pause of all requests after the provider has failed without asking for one.
+const OUTAGE_PAUSE_MS: u64 = 2_000;
 const RETRY: Backoff = Backoff::from_millis(1_000, 300_000);
 /// If none of this many messages is an update, the configured fields may be wrong, and then a book would be written at
 /// any place. So none is requested until an update arrives, and after this time that is reported.
@@ -32,7 +32,7 @@ const UNRECOGNISED_MAX: u64 = 20;
 const UNRECOGNISED_REPORT_MS: u64 = 30_000;
 
 /// The stream's writer.
-pub(super) trait BookSink {
+pub(crate) trait BookSink {
     fn pass(&mut self, frames: Vec<Frame>);
     /// Returns whether this update has been accepted already, from the other subscription.
     fn has(&self, update: &Frame) -> bool;
@@ -40,15 +40,12 @@ pub(super) trait BookSink {
     fn insert(&mut self, book: Frame) -> bool;
 }
 
-/// A request that has failed.
-pub(super) struct FetchFailure {
-    pub(super) why: String,
-    /// How long no book at all may be requested, if the failure concerns the provider.
-    pub(super) pause: Option<Duration>,
-}
-
-pub(super) struct Books {
-    spec: Arc<BookSpec>,
+#[derive(Debug)]
+pub(crate) struct Books {
+    rules: BookRules,
+    pub(crate) breaks: Breaks,
+    /// A book has been written, or a gap found, since [`Self::take_progress`].
+    has_progress: bool,
     /// By their names in lower case.
     symbols: HashMap<String, Symbol>,
     /// The symbols whose books are wanted, by the time from which they are.
@@ -67,14 +64,14 @@ pub(super) struct Books {
 }
 
 /// What is known about the owner's connection.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Connection {
     is_subscribed: bool,
     alive_ms: Option<u64>,
     last_frame_ms: u64,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Symbol {
     name: String,
     due_ms: Option<u64>,
@@ -85,8 +82,11 @@ struct Symbol {
     read: Option<u64>,
     unbroken: Option<u64>,
     failures: u32,
+    /// When the book was written from which the updates have had no break.
+    valid_since_ms: Option<u64>,
 }
 
+#[derive(Debug)]
 struct Hold {
     symbol: String,
     since_ms: u64,
@@ -94,12 +94,14 @@ struct Hold {
     state: HoldState,
 }
 
+#[derive(Debug)]
 struct HeldUpdate {
     first: Option<u64>,
     last: u64,
     frame: Frame,
 }
 
+#[derive(Debug)]
 enum HoldState {
     /// The last book was too old, so another one is to be requested.
     Outdated,
@@ -122,9 +124,11 @@ enum HoldEnd {
 }
 
 impl Books {
-    pub(super) fn new(spec: Arc<BookSpec>, names: &[String]) -> Self {
-        let mut books = Self {
-            spec,
+    pub(crate) fn new(rules: BookRules) -> Self {
+        Self {
+            rules,
+            breaks: Breaks::default(),
+            has_progress: false,
             symbols: HashMap::new(),
             due: BTreeSet::new(),
             holds: BTreeMap::new(),
@@ -135,25 +139,19 @@ impl Books {
             unrecognised: Some(0),
             unrecognised_report_ms: None,
             failures: Vec::new(),
-        };
-        books.configure(Arc::clone(&books.spec), names);
-        books
-    }
-
-    pub(super) fn spec(&self) -> &Arc<BookSpec> {
-        &self.spec
+        }
     }
 
     /// Applies a configuration, while no symbol is held. Only the books of new symbols become due, unless the other
     /// settings change. A symbol that is not listed is added with its first update.
-    pub(super) fn configure(&mut self, spec: Arc<BookSpec>, names: &[String]) {
-        if *std::mem::replace(&mut self.spec, spec) != *self.spec {
+    pub(crate) fn configure(&mut self, rules: BookRules, names: &[crate::history::Symbol]) {
+        if std::mem::replace(&mut self.rules, rules).digest != self.rules.digest {
             self.unrecognised = Some(0);
             self.unrecognised_report_ms = None;
             self.want_all();
         }
-        let names: HashMap<String, &String> = names.iter().map(|name| (name.to_lowercase(), name)).collect();
-        self.symbols.retain(|key, _| names.contains_key(key));
+        let names: HashMap<String, &str> = names.iter().map(|name| (name.to_lowercase(), &**name)).collect();
+        self.symbols.extract_if(|key, _| !names.contains_key(key)).for_each(|(key, _)| self.breaks.forget(&key));
         self.due.retain(|(_, key)| names.contains_key(key));
         for (key, name) in names {
             self.add_symbol(&key, name);
@@ -178,15 +176,65 @@ impl Books {
         self.due.insert((at_ms, key.to_owned()));
     }
 
-    /// Makes every book due, ahead of those that are only due by their interval.
-    pub(super) fn want_all(&mut self) {
-        for key in self.symbols.keys().cloned().collect::<Vec<_>>() {
-            self.want(&key, 0);
+    /// Notes that a symbol's book is not valid any more. It becomes due ahead of those that are only due by their interval.
+    fn invalidate(&mut self, key: &str) {
+        self.symbols.get_mut(key).into_iter().for_each(|symbol| symbol.valid_since_ms = None);
+        self.want(key, 0);
+    }
+
+    fn want_all(&mut self) {
+        self.symbols.keys().cloned().collect::<Vec<_>>().iter().for_each(|key| self.invalidate(key));
+    }
+
+    /// Begins a new owner's books. It does not know which ones the former owner had still to fetch.
+    pub(crate) fn begin_epoch(&mut self) {
+        self.breaks = Breaks::default();
+        self.want_all();
+    }
+
+    /// Returns the symbols whose books a gap concerns.
+    fn concerned(&self, gap: &GapRecord) -> Vec<String> {
+        let named: Vec<String> = gap.symbols.iter().map(|symbol| symbol.to_lowercase()).collect();
+        let are_known = !named.is_empty() && named.iter().all(|key| self.symbols.contains_key(key));
+        if are_known { named } else { self.symbols.keys().cloned().collect() }
+    }
+
+    /// Makes the books due that a gap concerns. One that was fetched for the break in its numbers is valid already.
+    pub(crate) fn gap_found(&mut self, gap: &GapRecord) {
+        self.has_progress = true;
+        for key in self.concerned(gap) {
+            if gap.cause != GapCause::MissingUpdates {
+                self.breaks.forget(&key);
+                self.invalidate(&key);
+            }
+        }
+        if gap.symbols.is_empty() {
+            self.breaks.explain_until(gap.to_ms);
+        }
+    }
+
+    pub(crate) fn take_progress(&mut self) -> bool {
+        std::mem::take(&mut self.has_progress)
+    }
+
+    /// Returns the Unix time from which all books that a gap concerns are valid again.
+    pub(crate) fn valid_since_ms(&self, gap: &GapRecord, now: Now) -> Option<u64> {
+        let since_ms = |key: &String| Some(now.wall_ms_at(self.symbols.get(key)?.valid_since_ms?));
+        self.concerned(gap).iter().try_fold(gap.to_ms, |latest_ms, key| Some(latest_ms.max(since_ms(key)?)))
+    }
+
+    /// Notes a committed message of the other subscription.
+    pub(crate) fn note_other(&mut self, message: &[u8], received_ms: u64, now_ms: u64) {
+        if let Some(update) = self.rules.update.read(message) {
+            let key = update.symbol.to_lowercase();
+            if self.breaks.note(&key, &update, false, received_ms, now_ms) {
+                self.invalidate(&key);
+            }
         }
     }
 
     /// Notes that the owner's connection has opened or closed, while no symbol is held.
-    pub(super) fn connection_changed(&mut self) {
+    pub(crate) fn connection_changed(&mut self) {
         self.connection = Connection::default();
         for symbol in self.symbols.values_mut() {
             symbol.read = None;
@@ -194,7 +242,7 @@ impl Books {
         }
     }
 
-    pub(super) fn mark(&mut self, mark: Mark) {
+    pub(crate) fn mark(&mut self, mark: Mark) {
         match mark {
             Mark::Subscribed { .. } => self.connection.is_subscribed = true,
             Mark::Alive { at_ms } => self.connection.alive_ms = Some(at_ms),
@@ -203,13 +251,13 @@ impl Books {
     }
 
     /// Takes the frames of the owner's connection, and returns those that are not held.
-    pub(super) fn take(&mut self, frames: Vec<Frame>, now_ms: u64) -> Vec<Frame> {
+    pub(crate) fn take(&mut self, frames: Vec<Frame>, now_ms: u64) -> Vec<Frame> {
         self.connection.last_frame_ms = now_ms;
-        frames.into_iter().filter_map(|frame| self.take_one(frame)).collect()
+        frames.into_iter().filter_map(|frame| self.take_one(frame, now_ms)).collect()
     }
 
-    fn take_one(&mut self, frame: Frame) -> Option<Frame> {
-        let Some(update) = self.spec.update(&frame.payload) else {
+    fn take_one(&mut self, frame: Frame, now_ms: u64) -> Option<Frame> {
+        let Some(update) = self.rules.update.read(&frame.payload) else {
             self.unrecognised = self.unrecognised.map(|count| count + 1);
             return Some(frame);
         };
@@ -219,6 +267,10 @@ impl Books {
         let Some(symbol) = self.symbols.get_mut(&key) else { return Some(frame) };
         let has_restarted = symbol.read.is_some_and(|read| update.last < read);
         let has_skipped = update.first.zip(symbol.unbroken).is_some_and(|(first, last)| first > last.saturating_add(1));
+        if has_restarted {
+            self.breaks.forget(&key);
+        }
+        self.breaks.note(&key, &update, true, frame.received_at_ns / 1_000_000, now_ms);
         symbol.read = Some(update.last);
         symbol.unbroken = symbol.unbroken.filter(|_| !has_restarted).max(symbol.read);
         let passed = match symbol.hold.and_then(|number| self.holds.get_mut(&number)) {
@@ -233,23 +285,27 @@ impl Books {
             }
         };
         if has_restarted || has_skipped {
-            self.want(&key, 0);
+            self.invalidate(&key);
         }
         passed
     }
 
     /// Returns the number of the oldest hold, or that of the next one if there is none.
-    pub(super) fn oldest_hold(&self) -> u64 {
+    pub(crate) fn oldest_hold(&self) -> u64 {
         self.holds.first_key_value().map_or(self.next_hold, |(number, _)| *number)
     }
 
+    pub(crate) fn held_since_ms(&self) -> Option<u64> {
+        self.holds.first_key_value().map(|(_, hold)| hold.since_ms)
+    }
+
     /// Returns the number of the next hold. All present ones have ended once [`Self::oldest_hold`] has reached it.
-    pub(super) fn next_hold(&self) -> u64 {
+    pub(crate) fn next_hold(&self) -> u64 {
         self.next_hold
     }
 
     /// Returns the hold and the symbol of a book that is to be requested now. The symbol is held from now on.
-    pub(super) fn next_request(&mut self, now_ms: u64) -> Option<(u64, String)> {
+    pub(crate) fn next_request(&mut self, now_ms: u64) -> Option<(u64, String)> {
         if let Some(count) = self.unrecognised.filter(|count| *count >= UNRECOGNISED_MAX) {
             let report_ms = self.unrecognised_report_ms.get_or_insert(now_ms + UNRECOGNISED_REPORT_MS);
             if now_ms >= *report_ms {
@@ -267,7 +323,7 @@ impl Books {
         let number = outdated.map(|(number, _)| *number).or_else(|| self.begin_hold(now_ms))?;
         let hold = self.holds.get_mut(&number)?;
         hold.state = HoldState::Requested;
-        let interval_ms = 60_000_u64.div_ceil(self.spec.requests_per_minute);
+        let interval_ms = 60_000_u64.div_ceil(self.rules.requests_per_minute);
         let late_ms = LATE_MS_MAX.min(now_ms - self.next_request_ms);
         self.next_request_ms = now_ms - late_ms + interval_ms;
         Some((number, self.symbols.get(&hold.symbol)?.name.clone()))
@@ -291,26 +347,26 @@ impl Books {
     }
 
     /// Takes the result of a request: the number of the last update that the book contains, and its message.
-    pub(super) fn answered(&mut self, hold: u64, result: Result<(u64, Frame), FetchFailure>, now_ms: u64) {
-        if let Some(pause) = result.as_ref().err().and_then(|failure| failure.pause) {
-            self.next_request_ms = self.next_request_ms.max(now_ms + pause.as_millis() as u64);
+    pub(crate) fn answered(&mut self, hold: u64, result: Result<(u64, Frame), FetchError>, now_ms: u64) {
+        if let Some(error) = result.as_ref().err().filter(|error| error.concerns_all) {
+            self.next_request_ms = self.next_request_ms.max(now_ms + error.retry_after_ms.unwrap_or(OUTAGE_PAUSE_MS));
         }
         if let Some(hold) = self.holds.get_mut(&hold) {
             hold.state = match result {
                 Ok((number, book)) => HoldState::Fetched { number, book, at_ms: now_ms, refused_since_ms: None },
-                Err(failure) => HoldState::Failed(failure.why),
+                Err(failure) => HoldState::Failed(failure.reason),
             };
         }
     }
 
     /// Returns whether a book waits for the answer to a ping.
-    pub(super) fn wants_ping(&self) -> bool {
+    pub(crate) fn wants_ping(&self) -> bool {
         let waits = |hold: &Hold| matches!(hold.state, HoldState::Fetched { at_ms, .. } if self.connection.alive_ms <= Some(at_ms));
         self.holds.values().any(waits)
     }
 
     /// Writes the books whose places are known, and ends the holds that have failed.
-    pub(super) fn advance(&mut self, sink: &mut impl BookSink, now_ms: u64) {
+    pub(crate) fn advance(&mut self, sink: &mut impl BookSink, now_ms: u64) {
         for number in self.holds.keys().copied().collect::<Vec<_>>() {
             let Some(mut hold) = self.holds.remove(&number) else { continue };
             let is_overdue = now_ms >= hold.since_ms + HOLD_MS_MAX || self.held_bytes > HELD_BYTES_MAX;
@@ -322,14 +378,14 @@ impl Books {
     }
 
     /// Ends all holds. Their books are fetched again.
-    pub(super) fn release(&mut self, sink: &mut impl BookSink, now_ms: u64) {
+    pub(crate) fn release(&mut self, sink: &mut impl BookSink, now_ms: u64) {
         for hold in std::mem::take(&mut self.holds).into_values() {
             self.end_hold(hold, HoldEnd::Cancelled, sink, now_ms);
         }
     }
 
     /// Takes the reasons why books have not been written since the last call.
-    pub(super) fn take_failures(&mut self) -> Vec<String> {
+    pub(crate) fn take_failures(&mut self) -> Vec<String> {
         std::mem::take(&mut self.failures)
     }
 
@@ -381,8 +437,11 @@ impl Books {
         let due_ms = match end {
             HoldEnd::Written(number) => {
                 symbol.failures = 0;
+                // A break among the held updates has made the book due again.
+                symbol.valid_since_ms = symbol.valid_since_ms.or(Some(now_ms)).filter(|_| symbol.due_ms.is_none());
+                self.has_progress = true;
                 symbol.unbroken = symbol.unbroken.max(Some(number));
-                (self.spec.interval_ms > 0).then(|| hold.since_ms + self.spec.interval_ms)
+                (self.rules.interval_ms > 0).then(|| hold.since_ms + self.rules.interval_ms)
             }
             HoldEnd::Cancelled => Some(0),
             HoldEnd::Failed(why) => {

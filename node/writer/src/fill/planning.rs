@@ -1,0 +1,170 @@
+//! Decides which gaps are filled together, for which symbols, and when a filled gap is checked again.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::{
+    Addressing, FillContext, Filler,
+    classifier::plain,
+    job::{Job, Purpose, SOON_MS, first_after},
+    scan::Bounds,
+};
+use crate::history::{GapRecord, Symbol, gap_list::KeptGap};
+
+/// Gaps that are at most this far apart are filled with the same requests.
+const NEAR_MS: u64 = 10_000;
+const TOGETHER_MAX: usize = 64;
+
+impl Filler {
+    /// Returns the parts that a gap needs, or `None` if it needs all.
+    pub(super) fn scope(&self, gap: &GapRecord) -> Option<BTreeSet<Symbol>> {
+        if self.rules.addressing == Addressing::Numbers && !gap.numbers.is_empty() {
+            return Some(gap.numbers.keys().cloned().collect());
+        }
+        let part = |name: &Symbol| match self.rules.addressing {
+            Addressing::Numbers => self.tracker.classifier.listed(name).map(|listed| self.channel_of(&listed)),
+            _ => self.tracker.classifier.listed(name).filter(|_| self.rules.is_per_symbol),
+        };
+        gap.symbols.iter().map(part).collect::<Option<BTreeSet<Symbol>>>().filter(|scope| !scope.is_empty())
+    }
+
+    /// Returns the channel of a configured symbol. One that has had no record is spelled like those that have.
+    fn channel_of(&self, listed: &Symbol) -> Symbol {
+        let mut channels = self.tracker.latest.symbols.keys();
+        let is_upper = channels.clone().next().is_some_and(|channel| **channel == channel.to_uppercase());
+        let known = channels.find(|channel| plain(channel) == plain(listed)).cloned();
+        known.unwrap_or_else(|| if is_upper { listed.to_uppercase().into() } else { Arc::clone(listed) })
+    }
+
+    /// Returns the parts of a gap that concerns every symbol.
+    fn all_parts(&self, job: &Job, listed: &[Symbol]) -> BTreeSet<Symbol> {
+        let has_channels = self.tracker.classifier.fields().is_some_and(|fields| !fields.by().is_empty());
+        match self.rules.addressing {
+            Addressing::Numbers if has_channels => {
+                let channels = &job.before.as_deref().unwrap_or(&self.tracker.latest).symbols;
+                let known: BTreeSet<String> =
+                    self.tracker.latest.symbols.keys().map(|channel| plain(channel)).collect();
+                let names_channels = known.is_empty() || listed.iter().any(|symbol| known.contains(&plain(symbol)));
+                let listed = listed.iter().filter(|_| names_channels).map(|symbol| self.channel_of(symbol));
+                channels.keys().cloned().chain(listed).collect()
+            }
+            Addressing::Period if self.rules.is_per_symbol => listed.iter().cloned().collect(),
+            _ => [Symbol::default()].into(),
+        }
+    }
+
+    fn is_own_hole(&self, gap: &KeptGap) -> bool {
+        self.rules.addressing == Addressing::Numbers && gap.is_own && !gap.record.numbers.is_empty()
+    }
+
+    /// Returns the job for the next gap that is due, with those near it.
+    pub(super) fn next_job(&self, context: &mut FillContext<'_>) -> Option<Job> {
+        let (now_ms, wall_ms) = (context.now.ms(), context.now.wall_ms());
+        let is_due = |(id, gap): &(u64, &KeptGap)| {
+            let is_wanted = gap.record.is_fillable() && (!self.rules.fills_only_holes || self.is_own_hole(gap));
+            let is_young = wall_ms.saturating_sub(gap.record.to_ms) <= self.rules.age_ms_max;
+            is_wanted && is_young && gap.due_ms <= now_ms && !self.jobs.iter().any(|job| job.gaps.contains(id))
+        };
+        let due = context.owner.recorder.gaps.open().filter(is_due);
+        let mut due: Vec<(u64, u64, bool)> =
+            due.map(|(id, gap)| (id, gap.record.to_ms, self.is_own_hole(gap))).collect();
+        due.retain(|(_, to_ms, is_own_hole)| {
+            *is_own_hole || context.is_complete_through(to_ms.saturating_add(self.rules.margin_ms))
+        });
+        let mut due: Vec<(u64, &KeptGap)> =
+            due.iter().filter_map(|(id, ..)| Some((*id, context.owner.recorder.gaps.get(*id)?))).collect();
+        due.sort_by_key(|(_, gap)| gap.record.from_ms);
+        let class =
+            |gap: &KeptGap| (self.is_own_hole(gap), gap.record.symbols.is_empty(), gap.record.numbers.is_empty());
+        let (_, first) = *due.first()?;
+        let mut to_ms = first.record.to_ms;
+        due.retain(|(_, gap)| {
+            let is_near = class(gap) == class(first) && gap.record.from_ms <= to_ms.saturating_add(NEAR_MS);
+            to_ms = if is_near { to_ms.max(gap.record.to_ms) } else { to_ms };
+            is_near
+        });
+        due.truncate(TOGETHER_MAX);
+        let bounds = due.iter().map(|(_, gap)| Bounds::of(&gap.record)).reduce(Bounds::including)?;
+        let purpose = if self.is_own_hole(first) { Purpose::OwnHoles } else { Purpose::Gaps };
+        let mut job = Job::new(due.iter().map(|(id, _)| *id).collect(), purpose, bounds, first.before.clone());
+        job.period_ms = (first.record.from_ms, due.iter().map(|(_, gap)| gap.record.to_ms).max()?);
+        for (_, gap) in &due {
+            self.add_parts(&mut job, &gap.record, context);
+        }
+        let is_late = wall_ms > bounds.to_ms.saturating_add(self.rules.margin_ms + SOON_MS);
+        job.needs_survey = purpose == Purpose::Gaps && (job.before.is_none() || is_late);
+        Some(job)
+    }
+
+    /// Adds the parts that a gap still needs. If an earlier owner has done all, one is repeated to close the gap.
+    fn add_parts(&self, job: &mut Job, gap: &GapRecord, context: &FillContext<'_>) {
+        let done: BTreeSet<Symbol> = gap.verified.union(&gap.unconfirmed).cloned().collect();
+        let scope = self.scope(gap);
+        if self.rules.addressing == Addressing::Numbers && scope.is_none() && gap.revision == context.config.revision {
+            let others = job.adds_channels_but.take();
+            job.adds_channels_but = Some(others.map_or(done.clone(), |others| &others & &done));
+        }
+        let symbols = scope.unwrap_or_else(|| self.all_parts(job, &context.config.symbols));
+        let is_all_done = symbols.is_subset(&done);
+        job.has_passed |= !gap.unconfirmed.is_empty() && job.gaps.len() == 1;
+        let is_witness = |symbol: &Symbol| gap.verified.first() == Some(symbol) && !job.has_passed;
+        let wanted = symbols
+            .iter()
+            .filter(|it| !done.contains(*it) || is_witness(it) || is_all_done && symbols.first() == Some(it));
+        for symbol in wanted.cloned().collect::<Vec<_>>() {
+            let part = job.add_part(&symbol, &self.tracker);
+            if let Some(numbers) = gap.numbers.get(&symbol).filter(|_| self.rules.addressing == Addressing::Numbers) {
+                part.holes.get_or_insert_default().extend(numbers.iter());
+            }
+        }
+    }
+
+    /// Returns the job for an operator's request. It also closes the open gaps that lie within its period.
+    pub(super) fn manual_job(&self, request: u64, period_ms: (u64, u64), context: &FillContext<'_>) -> Job {
+        let gaps = &context.owner.recorder.gaps;
+        let is_within = |gap: &GapRecord| period_ms.0 <= gap.from_ms && gap.to_ms <= period_ms.1;
+        let ids = gaps.select(|gap| !gap.record.filled && gap.record.is_fillable() && is_within(&gap.record));
+        let orders = ids.iter().filter_map(|id| gaps.get(*id)?.record.after_record);
+        let after_records = orders.clone().min().zip(orders.max());
+        let bounds = Bounds { from_ms: period_ms.0, to_ms: period_ms.1, after_records };
+        let mut job = Job::new(ids, Purpose::Manual(request), bounds, None);
+        for symbol in self.all_parts(&job, &context.config.symbols) {
+            job.add_part(&symbol, &self.tracker);
+        }
+        job.adds_channels_but = (self.rules.addressing == Addressing::Numbers).then(BTreeSet::new);
+        job.needs_survey = true;
+        job
+    }
+
+    /// Returns the job that checks a filled gap for the symbols which have had their first record since.
+    pub(super) fn recheck_job(&self, context: &FillContext<'_>) -> Option<Job> {
+        let expectation = self.expectation(context);
+        let filled = context.owner.recorder.gaps.iter().filter(|(_, gap)| gap.record.filled);
+        filled.filter(|(id, _)| !self.jobs.iter().any(|job| job.gaps.contains(id))).find_map(|(id, gap)| {
+            let record = &gap.record;
+            let bounds = Bounds::of(record);
+            let takes_new = self.rules.addressing == Addressing::Numbers
+                && record.verified.union(&record.unconfirmed).next().is_some()
+                && record.revision == context.config.revision
+                && self.scope(record).is_none();
+            let channels = self.tracker.latest.symbols.keys().filter(|it| takes_new && !record.verified.contains(*it));
+            let has_record = |symbol: &&Symbol| {
+                let mut kinds = self.tracker.latest.symbols.get(*symbol).into_iter().flat_map(|it| &it.kinds);
+                kinds.any(|it| expectation.is_archived(it.kind) && first_after(it, bounds).is_some())
+            };
+            let symbols: BTreeSet<&Symbol> = record.unconfirmed.iter().chain(channels).filter(has_record).collect();
+            let is_young = expectation.wall_ms.saturating_sub(record.to_ms) <= self.rules.age_ms_max;
+            if symbols.is_empty() || !is_young {
+                return None;
+            }
+            let mut job = Job::new(vec![id], Purpose::Recheck, bounds, gap.before.clone());
+            job.period_ms = (record.from_ms, record.to_ms);
+            for symbol in symbols {
+                job.add_part(symbol, &self.tracker);
+            }
+            job.refresh(&self.tracker);
+            let lacks_first = job.parts.values().flat_map(|part| part.after.values()).any(|(_, is_first)| !is_first);
+            job.needs_survey = job.before.is_none() || lacks_first;
+            Some(job)
+        })
+    }
+}

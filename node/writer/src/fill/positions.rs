@@ -1,0 +1,198 @@
+//! Keeps each symbol's last records as they are committed, and a copy of them from before any gap that is still to come.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+
+use super::{
+    classifier::{Class, Classifier, SYMBOLS_MAX},
+    scan::TopicRecord,
+};
+use crate::history::{Anchor, Hex, Intervals, KindPosition, Positions, Symbol, SymbolPosition, TopicOffsets};
+
+/// The number of records that are kept of each kind. Two show the direction of an answer, and one more allows for disorder.
+const ANCHORS_MAX: usize = 3;
+const KINDS_MAX: usize = 8;
+const FILLED_MAX: usize = 256;
+/// A record that follows a silence of this length is kept, because it may be the first after a gap.
+const SILENCE_MS_MIN: u64 = 1_000;
+/// The number of ranges of known numbers in a channel. The lowest are forgotten.
+const RANGES_MAX: usize = 4_096;
+/// One message of each kind is kept, to say how the archive's messages differ.
+const SAMPLES_MAX: usize = 16;
+const SAMPLE_BYTES_MAX: usize = 16 * 1024;
+
+/// The sequence numbers that the topic has, by channel.
+pub(super) type KnownNumbers = HashMap<Symbol, Intervals>;
+pub(super) type Samples = BTreeMap<Hex, Bytes>;
+
+impl SymbolPosition {
+    pub(super) fn add(&mut self, kind: Hex, anchor: Anchor) {
+        let index = self.kinds.iter().position(|known| known.kind == kind).unwrap_or_else(|| {
+            if self.kinds.len() >= KINDS_MAX {
+                self.kinds.sort_by_key(|known| known.newest().map(|anchor| anchor.record));
+                self.kinds.remove(0);
+            }
+            self.kinds.push(KindPosition { kind, ..KindPosition::default() });
+            self.kinds.len() - 1
+        });
+        let position = &mut self.kinds[index];
+        let previous = position.last.last();
+        if previous.is_some_and(|previous| previous.record >= anchor.record) {
+            return;
+        }
+        let previous_ms = previous.map_or(0, |previous| previous.at_ms);
+        if let Some(previous) = previous.filter(|previous| previous.cursor != anchor.cursor) {
+            position.earlier_cursor.clone_from(&previous.cursor);
+        }
+        if anchor.at_ms >= previous_ms + SILENCE_MS_MIN {
+            position.resumed = Some((previous_ms, anchor.clone()));
+        }
+        if position.last.len() >= ANCHORS_MAX {
+            position.last.remove(0);
+        }
+        position.last.push(anchor);
+    }
+
+    fn add_filled(&mut self, fingerprint: Hex) {
+        self.has_more_filled |= self.filled.len() >= FILLED_MAX;
+        if !self.has_more_filled {
+            self.filled.push(fingerprint);
+        }
+    }
+}
+
+impl KindPosition {
+    pub(super) fn newest(&self) -> Option<&Anchor> {
+        self.last.last()
+    }
+}
+
+impl Class {
+    pub(super) fn anchor(&self, record: &TopicRecord<'_>) -> Anchor {
+        Anchor {
+            at_ms: record.received_ms,
+            record: record.order,
+            fingerprint: Hex(record.fingerprint),
+            number: self.numbers.as_ref().map(|(_, range)| range.to),
+            cursor: record.cursor.map(str::to_owned),
+        }
+    }
+}
+
+pub(super) fn keep_sample(samples: &mut Samples, kind: Hex, message: &[u8]) {
+    if samples.len() < SAMPLES_MAX && message.len() <= SAMPLE_BYTES_MAX {
+        samples.entry(kind).or_insert_with(|| Bytes::copy_from_slice(message));
+    }
+}
+
+/// The positions of a stream, and its known numbers, as a series of records leaves them.
+#[derive(Debug, Clone)]
+pub(crate) struct Tracker {
+    pub(super) classifier: Classifier,
+    pub(super) latest: Positions,
+    pub(super) known: KnownNumbers,
+    pub(super) samples: Samples,
+}
+
+impl Tracker {
+    pub(super) fn new(classifier: Classifier, latest: Positions) -> Self {
+        Self { classifier, latest, known: KnownNumbers::new(), samples: Samples::new() }
+    }
+
+    /// Notes a message that a subscription has delivered or a fill has written. Records that come from several partitions
+    /// are not `in_order`.
+    pub(super) fn note(&mut self, record: &TopicRecord<'_>, in_order: bool) {
+        self.latest.at_ms = self.latest.at_ms.max(record.received_ms);
+        self.latest.record = self.latest.record.max(record.order);
+        let Some(class) = self.classifier.classify(record.value) else { return };
+        let is_late = self.note_numbers(&class, record.is_delivered && in_order) && in_order;
+        if self.latest.symbols.len() >= SYMBOLS_MAX && !self.latest.symbols.contains_key(&class.symbol) {
+            self.latest.exact_since_ms = record.received_ms;
+            return;
+        }
+        let is_archived = self.classifier.knows_archived() || self.latest.archived_kinds.contains(&class.kind);
+        let position = self.latest.symbols.entry(Arc::clone(&class.symbol)).or_default();
+        if !record.is_delivered || is_late {
+            return position.add_filled(Hex(record.fingerprint));
+        }
+        if is_archived && in_order {
+            position.filled.clear();
+            position.has_more_filled = false;
+        }
+        position.add(class.kind, class.anchor(record));
+        keep_sample(&mut self.samples, class.kind, record.value);
+    }
+
+    /// Returns whether the message fills a hole. Any other number that does not rise begins a new count.
+    fn note_numbers(&mut self, class: &Class, may_restart: bool) -> bool {
+        let Some((channel, range)) = &class.numbers else { return false };
+        let known = self.known.entry(Arc::clone(channel)).or_default();
+        let numbers = range.from..range.to.saturating_add(1);
+        let lowest = known.iter().next().map_or(0, |first| first.start);
+        let rises = known.iter().next_back().is_none_or(|last| numbers.end > last.end);
+        let is_late = !rises && range.from >= lowest && !known.covers(numbers.clone());
+        if may_restart && !rises && !is_late {
+            *known = Intervals::default();
+        }
+        known.add(numbers);
+        let first = known.iter().next();
+        if let Some(first) = first.filter(|_| known.len() > RANGES_MAX) {
+            known.remove(first);
+        }
+        is_late
+    }
+
+    /// Adds what was known before this tracker's first record.
+    pub(super) fn prepend(&mut self, earlier: Self) {
+        let Positions { at_ms, record, exact_since_ms, archived_kinds, symbols, .. } = earlier.latest;
+        self.latest.at_ms = self.latest.at_ms.max(at_ms);
+        self.latest.record = self.latest.record.max(record);
+        self.latest.exact_since_ms = exact_since_ms;
+        self.latest.archived_kinds.extend(archived_kinds);
+        for (symbol, mut position) in symbols {
+            let later = self.latest.symbols.remove(&symbol).unwrap_or_default();
+            for KindPosition { kind, last, resumed, .. } in later.kinds {
+                let first = resumed.map(|(_, anchor)| anchor).filter(|anchor| !last.contains(anchor));
+                first.into_iter().chain(last).for_each(|anchor| position.add(kind, anchor));
+            }
+            position.has_more_filled |= later.has_more_filled;
+            let unknown: Vec<Hex> = later.filled.into_iter().filter(|it| !position.filled.contains(it)).collect();
+            unknown.into_iter().for_each(|fingerprint| position.add_filled(fingerprint));
+            self.latest.symbols.insert(symbol, position);
+        }
+        for (channel, numbers) in earlier.known {
+            self.known.entry(channel).or_default().extend(numbers.iter());
+        }
+        earlier.samples.iter().for_each(|(kind, message)| keep_sample(&mut self.samples, *kind, message));
+    }
+}
+
+/// Copies of the positions. A gap begins no earlier than the stream is complete, so it takes the settled one.
+#[derive(Debug, Default)]
+pub(super) struct Copies {
+    pending: Option<Arc<Positions>>,
+    pub(super) settled: Option<Arc<Positions>>,
+    /// `settled` has not been written to the checkpoint topic.
+    pub(super) is_unrecorded: bool,
+}
+
+impl Copies {
+    /// Settles the pending copy once the stream is complete through its last record, and takes the next one.
+    pub(super) fn advance(&mut self, latest: &Positions, through_ms: u64, offsets: impl FnOnce() -> TopicOffsets) {
+        let is_current = |copy: &Arc<Positions>| {
+            (copy.record, &copy.archived_kinds, copy.exact_since_ms)
+                == (latest.record, &latest.archived_kinds, latest.exact_since_ms)
+        };
+        if self.pending.is_none() && !self.settled.as_ref().is_some_and(is_current) {
+            self.pending = Some(Arc::new(Positions { offsets: offsets(), ..latest.clone() }));
+        }
+        if let Some(copy) = self.pending.take_if(|copy| copy.at_ms <= through_ms) {
+            self.settled = Some(copy);
+            self.is_unrecorded = true;
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! What a fill wants to know from the topic. The caller reads the stream's records and passes each to [`TopicScan::note`].
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::Range,
+};
+
+use twinfeed_dedup::FrameKind;
+
+use super::{
+    classifier::{Classifier, SYMBOLS_MAX, kind_of},
+    positions::{KnownNumbers, Samples, Tracker, keep_sample},
+};
+use crate::{
+    completeness::GapCause,
+    history::{Anchor, GapRecord, Hex, RecordOrder, Symbol, SymbolPosition, TopicOffsets},
+};
+
+/// More copies of one message than this are not kept. A feed that repeats it so often sends it at all times.
+const SIGHTINGS_MAX: usize = 10_000;
+
+/// Every connection gets a message within this time.
+const SKEW_MS: u64 = 500;
+
+/// One record of the stream.
+#[derive(Debug, Clone, Copy)]
+pub struct TopicRecord<'a> {
+    pub order: RecordOrder,
+    pub fingerprint: u128,
+    /// A subscription has delivered it. Otherwise it is filled, a snapshot or a notice.
+    pub is_delivered: bool,
+    pub received_ms: u64,
+    pub cursor: Option<&'a str>,
+    pub value: &'a [u8],
+}
+
+/// A read of the stream's records, from some point to the end of each partition.
+#[derive(Debug)]
+pub struct TopicScan {
+    /// Reading begins this many offsets before the first record that was received at `from_ms`, or at `offsets` if those
+    /// are earlier.
+    pub from_ms: u64,
+    pub look_back: i64,
+    pub offsets: Option<TopicOffsets>,
+    /// The caller sets this.
+    pub retained: Retained,
+    pub(super) goal: Goal,
+}
+
+/// Which records the topics still have.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Retained {
+    /// Retention may have removed records that were received before this time.
+    pub since_ms: u64,
+    /// It has removed none from [`TopicScan::offsets`] on.
+    pub has_offsets: bool,
+    pub is_compacted: bool,
+}
+
+#[derive(Debug)]
+pub(super) enum Goal {
+    /// The records that have these fingerprints.
+    Sightings(Sightings),
+    Survey(Box<Survey>),
+    /// The records between a stored copy of the positions and this epoch, excluding both ends of the range.
+    CatchUp(Box<Tracker>, Range<RecordOrder>),
+}
+
+pub(super) type Sightings = HashMap<u128, Vec<Sighting>>;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Sighting {
+    pub(super) order: RecordOrder,
+    pub(super) at_ms: u64,
+    pub(super) is_delivered: bool,
+    pub(super) kind: Hex,
+}
+
+/// Where a gap lies among the records. The clocks of two epochs may disagree, so their order decides too if it is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Bounds {
+    pub(crate) from_ms: u64,
+    pub(crate) to_ms: u64,
+    pub(crate) after_records: Option<(RecordOrder, RecordOrder)>,
+}
+
+impl Bounds {
+    pub(crate) fn of(gap: &GapRecord) -> Self {
+        // The other causes have receive times as their bounds, so a record just outside may be older or newer than a lost one.
+        let slack_ms = if gap.cause == GapCause::NotSubscribed { 0 } else { SKEW_MS };
+        let after_records = gap.after_record.map(|order| (order, order));
+        Self { from_ms: gap.from_ms.saturating_sub(slack_ms), to_ms: gap.to_ms.saturating_add(slack_ms), after_records }
+    }
+
+    pub(super) fn including(self, other: Self) -> Self {
+        let orders = self.after_records.zip(other.after_records);
+        Self {
+            from_ms: self.from_ms.min(other.from_ms),
+            to_ms: self.to_ms.max(other.to_ms),
+            after_records: orders.map(|(own, other)| (own.0.min(other.0), own.1.max(other.1))),
+        }
+    }
+
+    pub(crate) fn follows(self, at_ms: u64, order: RecordOrder) -> bool {
+        at_ms <= self.from_ms && self.after_records.is_none_or(|(first, _)| order <= first)
+    }
+
+    pub(super) fn precedes(self, at_ms: u64, order: RecordOrder) -> bool {
+        at_ms >= self.to_ms && self.after_records.is_none_or(|(_, last)| order > last)
+    }
+}
+
+/// Each symbol's last records before a gap and its first ones after it, and the numbers that the topic has.
+#[derive(Debug)]
+pub(super) struct Survey {
+    classifier: Classifier,
+    bounds: Bounds,
+    pub(super) before: BTreeMap<Symbol, SymbolPosition>,
+    pub(super) after: BTreeMap<Symbol, BTreeMap<Hex, Anchor>>,
+    pub(super) known: KnownNumbers,
+    pub(super) samples: Samples,
+}
+
+impl Survey {
+    pub(super) fn new(classifier: Classifier, bounds: Bounds) -> Self {
+        let (before, after, known, samples) = Default::default();
+        Self { classifier, bounds, before, after, known, samples }
+    }
+
+    fn note(&mut self, record: &TopicRecord<'_>) {
+        let Some(mut class) = self.classifier.classify(record.value) else { return };
+        // A transform may have changed the number.
+        let fields = self.classifier.fields();
+        class.numbers = class.numbers.filter(|(_, range)| {
+            fields.is_some_and(|fields| fields.fingerprint_of(range.channel, range.to).as_u128() == record.fingerprint)
+        });
+        if let Some((channel, range)) = &class.numbers {
+            self.known.entry(channel.clone()).or_default().add(range.from..range.to.saturating_add(1));
+        }
+        if !record.is_delivered || self.before.len().max(self.after.len()) >= SYMBOLS_MAX {
+            return;
+        }
+        keep_sample(&mut self.samples, class.kind, record.value);
+        if self.bounds.follows(record.received_ms, record.order) {
+            self.before.entry(class.symbol.clone()).or_default().add(class.kind, class.anchor(record));
+        } else if self.bounds.precedes(record.received_ms, record.order) {
+            let kinds = self.after.entry(class.symbol.clone()).or_default();
+            if kinds.get(&class.kind).map_or(kinds.len() < 8, |first| record.order < first.record) {
+                kinds.insert(class.kind, class.anchor(record));
+            }
+        }
+    }
+}
+
+impl TopicScan {
+    pub(super) fn new(from_ms: u64, offsets: Option<TopicOffsets>, goal: Goal) -> Self {
+        Self { from_ms, look_back: 0, offsets, retained: Retained::default(), goal }
+    }
+
+    /// Takes a record. The partitions may be read one after the other.
+    pub fn note(&mut self, record: &TopicRecord<'_>) {
+        match &mut self.goal {
+            Goal::Sightings(sightings) => {
+                if let Some(found) = sightings.get_mut(&record.fingerprint).filter(|found| found.len() < SIGHTINGS_MAX)
+                {
+                    let TopicRecord { order, received_ms: at_ms, is_delivered, .. } = *record;
+                    found.push(Sighting { order, at_ms, is_delivered, kind: kind_of(record.value, |_| {}) });
+                }
+            }
+            Goal::Survey(survey) => survey.note(record),
+            Goal::CatchUp(tracker, between) if between.start < record.order && record.order < between.end => {
+                catch_up(tracker, record)
+            }
+            Goal::CatchUp(..) => {}
+        }
+    }
+}
+
+/// Notes a record that the stored positions may lack. If a transform has changed it, its symbol's position stays too old.
+fn catch_up(tracker: &mut Tracker, record: &TopicRecord<'_>) {
+    let is_unchanged = [FrameKind::Text, FrameKind::Binary]
+        .into_iter()
+        .any(|kind| tracker.classifier.identity.of(kind, record.value).as_u128() == record.fingerprint);
+    let class = tracker.classifier.classify(record.value).filter(|_| is_unchanged);
+    let has_kind = |symbol: &SymbolPosition, kind: Hex| symbol.kinds.iter().any(|known| known.kind == kind);
+    let symbols = &tracker.latest.symbols;
+    let is_familiar =
+        class.is_none_or(|class| !record.is_delivered || symbols.values().any(|it| has_kind(it, class.kind)));
+    if !is_unchanged || !is_familiar {
+        tracker.latest.exact_since_ms = tracker.latest.exact_since_ms.max(record.received_ms + 1);
+    }
+    if is_unchanged {
+        tracker.note(record, false);
+    }
+}

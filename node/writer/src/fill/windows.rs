@@ -1,0 +1,245 @@
+//! Fetches one symbol's messages by time or from a cursor, in as many parts as the archive's limits need.
+//!
+//! Two parts need not share an item, so nothing would show that one of them is cut short. Each part of a divided request is
+//! therefore asked for until two answers agree.
+
+use std::collections::{HashMap, HashSet};
+
+use bytes::Bytes;
+use twinfeed_dedup::FrameKind;
+
+use super::{
+    Addressing, ArchivePage, ArchiveRange, ArchiveRules, FetchError, PageOrder, Window,
+    classifier::Classifier,
+    pages::{LIMIT_MIN, Pages, counted, take_one},
+};
+
+const DIVISIONS_MAX: u32 = 64;
+const PASSES_MAX: u32 = 4;
+
+/// What earlier answers have shown about the archive's limits.
+#[derive(Debug, Default)]
+pub(super) struct Limits {
+    /// The most items that one answer has had.
+    longest: usize,
+    /// The archive has refused a range of cursors that was twice as long.
+    pub(super) cursor_span: Option<u128>,
+}
+
+/// A message of the archive.
+#[derive(Debug, Clone)]
+pub(super) struct Item {
+    pub(super) message: Bytes,
+    pub(super) fingerprint: u128,
+    /// The numbers of its part and of its page in that part.
+    pub(super) place: (u32, u32),
+}
+
+/// All that the archive has sent for one symbol.
+#[derive(Debug, Default)]
+pub(super) struct Answer {
+    pub(super) items: Vec<Item>,
+    pub(super) bytes: usize,
+    /// Why it may be cut short. The text completes "the archive …".
+    pub(super) doubt: Option<String>,
+    pub(super) absent_pointer: Option<String>,
+    pub(super) excerpt: String,
+}
+
+#[derive(Debug)]
+pub(super) struct WindowFetch {
+    pub(super) whole: Window,
+    pub(super) answer: Answer,
+    /// The parts that are still to be fetched. The last one is being fetched.
+    parts: Vec<Window>,
+    pages: Pages,
+    /// The items of the last answer for this part, and the number of answers.
+    last_pass: Option<HashMap<u64, usize>>,
+    passes: u32,
+    finished_parts: u32,
+    previous_part: HashMap<u64, usize>,
+    divisions: u32,
+    /// The fingerprints of the records before the gap and after it, and whether this series has had one of them.
+    ends: [(HashSet<u128>, bool); 2],
+    series_bytes: usize,
+}
+
+impl WindowFetch {
+    pub(super) fn new(whole: Window, ends: [HashSet<u128>; 2]) -> Self {
+        Self {
+            parts: vec![whole.clone()],
+            whole,
+            answer: Answer::default(),
+            pages: Pages::default(),
+            last_pass: None,
+            passes: 0,
+            finished_parts: 0,
+            previous_part: HashMap::new(),
+            divisions: 0,
+            ends: ends.map(|fingerprints| (fingerprints, false)),
+            series_bytes: 0,
+        }
+    }
+
+    /// Returns the next request, or `None` once the answer is whole.
+    pub(super) fn next(&mut self, rules: &ArchiveRules, limits: &Limits) -> Option<(ArchiveRange, Option<String>)> {
+        let part = self.parts.pop()?;
+        let by_time = rules.period_ms_max.filter(|max_ms| part.to_ms.saturating_sub(part.from_ms) > *max_ms);
+        let by_time = by_time.map(|max_ms| divide_at_time(&part, part.from_ms + max_ms));
+        match by_time.or_else(|| divide_at_cursor(&part, limits.cursor_span?)) {
+            Some([first, rest]) => self.parts.extend([rest, first]),
+            None => self.parts.push(part),
+        }
+        Some((ArchiveRange::Window(self.parts.last()?.clone()), self.pages.next.clone()))
+    }
+
+    /// Takes a refusal. Returns false unless a shorter range of cursors may succeed.
+    pub(super) fn refused(&mut self, error: &FetchError, limits: &mut Limits) -> bool {
+        let span = self.parts.last().and_then(cursor_range).map(|(from, to, _)| (to - from) / 2);
+        let span = span.filter(|span| *span > 0 && !error.concerns_all);
+        limits.cursor_span = span;
+        self.begin_part();
+        span.is_some()
+    }
+
+    /// Takes a response. The error completes "the archive …".
+    pub(super) fn take(
+        &mut self,
+        mut page: ArchivePage,
+        rules: &ArchiveRules,
+        classifier: &Classifier,
+        limits: &mut Limits,
+    ) -> Result<(), String> {
+        for message in page.items.iter().filter_map(|item| item.message.as_ref()) {
+            let fingerprint = classifier.identity.of(FrameKind::Text, message).as_u128();
+            self.ends.iter_mut().for_each(|(known, is_seen)| *is_seen |= known.contains(&fingerprint));
+            self.series_bytes += message.len();
+        }
+        self.answer.absent_pointer = self.answer.absent_pointer.take().or(page.absent_pointer.take());
+        self.answer.excerpt = std::mem::take(&mut page.excerpt);
+        let is_joined = self.ends.iter().all(|(_, is_seen)| *is_seen);
+        if self.pages.take(page, rules)? && !is_joined {
+            return Ok(());
+        }
+        let count = self.pages.items().count();
+        let may_be_cut = rules.paging == PageOrder::None && !is_joined && count >= limits.longest.max(LIMIT_MIN);
+        limits.longest = limits.longest.max(count);
+        let continuation = if may_be_cut { self.divide(rules, classifier) } else { Division::None };
+        if let Division::Halves = continuation {
+            self.begin_part();
+            return Ok(());
+        }
+        if self.finished_parts > 0 || self.parts.len() > 1 {
+            let pass = counted(self.pages.items().map(|item| item.digest));
+            if self.last_pass.as_ref() != Some(&pass) {
+                self.passes += 1;
+                if self.passes >= PASSES_MAX {
+                    return Err("gave different answers to the same request".to_owned());
+                }
+                self.last_pass = Some(pass);
+                self.begin_series();
+                return Ok(());
+            }
+        }
+        self.finish_part(classifier);
+        if let Division::Continuation(rest) = continuation {
+            self.parts.push(rest);
+        }
+        Ok(())
+    }
+
+    /// Returns the size of the messages that are held.
+    pub(super) fn bytes(&self) -> usize {
+        self.answer.bytes + self.series_bytes
+    }
+
+    /// Finds out how to get past the limit that an answer without paging may have reached.
+    fn divide(&mut self, rules: &ArchiveRules, classifier: &Classifier) -> Division {
+        let Some(part) = self.parts.last().cloned() else { return Division::None };
+        let has_both_cursors = rules.addressing == Addressing::Cursor && rules.has_end;
+        let halves = match cursor_range(&part) {
+            _ if !rules.has_end || self.divisions >= DIVISIONS_MAX => None,
+            Some((from, to, _)) if has_both_cursors => divide_at_cursor(&part, (to - from) / 2),
+            _ if rules.addressing == Addressing::Period
+                && part.to_ms.saturating_sub(part.from_ms) > rules.time_unit_ms =>
+            {
+                Some(divide_at_time(&part, part.from_ms.midpoint(part.to_ms)))
+            }
+            _ => None,
+        };
+        if let Some([first, rest]) = halves {
+            self.divisions += 1;
+            self.parts.pop();
+            self.parts.extend([rest, first]);
+            return Division::Halves;
+        }
+        let last = self.pages.items().filter_map(|item| item.message.as_ref()).next_back();
+        let cursor = last.and_then(|message| Some(classifier.cursor.as_ref()?.read(message)?.into_owned()));
+        if cursor.is_some() && cursor != part.cursor && !self.ends[1].1 && self.parts.len() == 1 {
+            return Division::Continuation(Window { cursor, ..part });
+        }
+        let count = self.pages.items().count();
+        self.answer.doubt = Some(format!("may have stopped at {count} items; configure paging"));
+        Division::None
+    }
+
+    fn finish_part(&mut self, classifier: &Classifier) {
+        let digests = counted(self.pages.items().map(|item| item.digest));
+        let mut repeated = std::mem::replace(&mut self.previous_part, digests);
+        self.answer.doubt = self.answer.doubt.take().or(self.pages.doubt.take());
+        for (page, items) in (0..).zip(std::mem::take(&mut self.pages.pages)) {
+            let new = items.into_iter().filter(|item| !take_one(&mut repeated, item.digest));
+            for message in new.filter_map(|item| item.message) {
+                let fingerprint = classifier.identity.of(FrameKind::Text, &message).as_u128();
+                self.answer.bytes += message.len();
+                self.answer.items.push(Item { message, fingerprint, place: (self.finished_parts, page) });
+            }
+        }
+        self.finished_parts += 1;
+        self.parts.pop();
+        self.begin_part();
+    }
+
+    fn begin_part(&mut self) {
+        self.last_pass = None;
+        self.passes = 0;
+        self.begin_series();
+    }
+
+    fn begin_series(&mut self) {
+        self.pages = Pages::default();
+        self.series_bytes = 0;
+        self.ends.iter_mut().for_each(|(_, is_seen)| *is_seen = false);
+    }
+}
+
+enum Division {
+    None,
+    /// The part has been replaced by its halves.
+    Halves,
+    /// The part is kept, and this one follows it.
+    Continuation(Window),
+}
+
+/// The two parts share a bound, because an archive may exclude either one.
+fn divide_at_time(part: &Window, at_ms: u64) -> [Window; 2] {
+    [Window { to_ms: at_ms, ..part.clone() }, Window { from_ms: at_ms, ..part.clone() }]
+}
+
+/// Divides a range of cursors after `span`, if it is longer.
+fn divide_at_cursor(part: &Window, span: u128) -> Option<[Window; 2]> {
+    let (from, _, is_hex) = cursor_range(part).filter(|(from, to, _)| span > 0 && to - from > span)?;
+    let at = Some(if is_hex { format!("{:#x}", from + span) } else { (from + span).to_string() });
+    Some([Window { to_cursor: at.clone(), ..part.clone() }, Window { cursor: at, ..part.clone() }])
+}
+
+/// Returns the cursors at both ends if they are numbers, and whether they are hexadecimal.
+fn cursor_range(part: &Window) -> Option<(u128, u128, bool)> {
+    let number = |text: &str| match text.strip_prefix("0x") {
+        Some(digits) => u128::from_str_radix(digits, 16).ok(),
+        None => text.parse().ok(),
+    };
+    let from = part.cursor.as_deref()?;
+    Some((number(from)?, number(part.to_cursor.as_deref()?)?, from.starts_with("0x")))
+        .filter(|(from, to, _)| from <= to)
+}

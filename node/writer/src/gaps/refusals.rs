@@ -1,0 +1,140 @@
+//! Finds the periods in which no subscription had a symbol, because the server had refused it.
+//!
+//! The ledger takes a subscription's claim for all symbols. For one that has been refused, this keeps a time of its own.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use twinfeed_dedup::Confirmation;
+
+use crate::history::Symbol;
+
+/// A gap that goes on is reported in parts, each as long as the gap so far, within these bounds.
+const PART_MS_MIN: u64 = 5_000;
+const PART_MS_MAX: u64 = 60_000;
+
+/// The symbols that one connection's server has refused. Times are on the writer's clock.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Refusals {
+    /// Each with the time from which the connection has it after all, or `u64::MAX`.
+    effective_ms: BTreeMap<Symbol, u64>,
+}
+
+impl Refusals {
+    /// Notes the symbols that are refused now.
+    pub(crate) fn update(&mut self, refused: &[Symbol], now_ms: u64) {
+        let accepted_ms = now_ms + Confirmation::Acknowledged.allowance_ms();
+        self.effective_ms.values_mut().for_each(|at_ms| *at_ms = accepted_ms.min(*at_ms));
+        self.effective_ms.extend(refused.iter().map(|symbol| (symbol.clone(), u64::MAX)));
+    }
+
+    /// Returns the symbols that the connection lacked at this time, or has lacked since.
+    pub(crate) fn since(&self, at_ms: u64) -> impl Iterator<Item = &Symbol> {
+        self.effective_ms.iter().filter(move |(_, effective_ms)| **effective_ms > at_ms).map(|(symbol, _)| symbol)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.effective_ms.is_empty()
+    }
+}
+
+/// What is known about a connection that is open.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Connection<'a> {
+    pub(crate) refusals: &'a Refusals,
+    /// When its subscription took effect, once that is known.
+    pub(crate) effective_ms: Option<u64>,
+    pub(crate) alive_ms: Option<u64>,
+}
+
+impl Connection<'_> {
+    fn begins_ms(&self, symbol: &Symbol) -> u64 {
+        self.effective_ms.unwrap_or(u64::MAX).max(self.refusals.effective_ms.get(symbol).copied().unwrap_or(0))
+    }
+}
+
+/// An owner's times for the symbols that some connection lacks.
+#[derive(Debug, Default)]
+pub(crate) struct SymbolLedger {
+    symbols: BTreeMap<Symbol, SymbolClaim>,
+}
+
+#[derive(Debug)]
+struct SymbolClaim {
+    /// Every earlier message of the symbol was delivered, or is in a reported gap.
+    through_ms: u64,
+    /// When the gap began that is being reported.
+    open_since_ms: Option<u64>,
+}
+
+impl SymbolLedger {
+    /// Returns the time through which every refused symbol is accounted for.
+    pub(crate) fn through_ms(&self) -> Option<u64> {
+        self.symbols.values().map(|claim| claim.through_ms).min()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.symbols.is_empty()
+    }
+
+    /// Returns the symbols of the gaps to report now, by their bounds. `through_ms` is the time of the stream's ledger.
+    pub(crate) fn review(
+        &mut self,
+        connections: &[Connection<'_>],
+        through_ms: u64,
+        now_ms: u64,
+    ) -> BTreeMap<(u64, u64), BTreeSet<Symbol>> {
+        for symbol in connections.iter().flat_map(|connection| connection.refusals.since(through_ms)) {
+            self.symbols.entry(symbol.clone()).or_insert(SymbolClaim { through_ms, open_since_ms: None });
+        }
+        let mut gaps: BTreeMap<(u64, u64), BTreeSet<Symbol>> = BTreeMap::new();
+        self.symbols.retain(|symbol, claim| {
+            let is_lacked =
+                connections.iter().any(|it| it.refusals.since(claim.through_ms).any(|lacked| lacked == symbol));
+            let continuing = connections.iter().filter(|it| it.begins_ms(symbol) <= claim.through_ms);
+            if let Some(alive_ms) = continuing.map(|it| it.alive_ms.unwrap_or(through_ms)).max() {
+                *claim = SymbolClaim { through_ms: claim.through_ms.max(alive_ms), open_since_ms: None };
+                return is_lacked || claim.through_ms < through_ms;
+            }
+            let begins_ms = connections.iter().map(|it| it.begins_ms(symbol)).min().unwrap_or(u64::MAX);
+            // Once no connection lacks the symbol, the stream's own ledger accounts for the rest.
+            let to_ms = if is_lacked { begins_ms.min(now_ms) } else { through_ms };
+            let since_ms = *claim.open_since_ms.get_or_insert(claim.through_ms);
+            let part_ms = (claim.through_ms - since_ms).clamp(PART_MS_MIN, PART_MS_MAX);
+            if to_ms > claim.through_ms && (!is_lacked || to_ms == begins_ms || to_ms >= claim.through_ms + part_ms) {
+                gaps.entry((claim.through_ms, to_ms)).or_default().insert(symbol.clone());
+                claim.through_ms = to_ms;
+            }
+            is_lacked
+        });
+        gaps
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs for 30 s. Each connection has the symbol refused until its time, and ends at its second time.
+    fn gaps(connections: &[(u64, u64)]) -> Vec<(u64, u64)> {
+        let mut ledger = SymbolLedger::default();
+        let mut refusals = vec![Refusals::default(); connections.len()];
+        let mut found = Vec::new();
+        for now_ms in (5_000..30_000).step_by(1_000) {
+            let mut open = Vec::new();
+            for (refusals, (refused_until_ms, ends_ms)) in refusals.iter_mut().zip(connections) {
+                refusals.update(&["B".into()][..usize::from(now_ms < *refused_until_ms)], now_ms);
+                let connection = Connection { refusals, effective_ms: Some(4_000), alive_ms: Some(now_ms) };
+                open.extend((now_ms < *ends_ms).then_some(connection));
+            }
+            found.extend(ledger.review(&open, now_ms - 1_000, now_ms).into_keys());
+        }
+        found
+    }
+
+    #[test]
+    fn a_symbol_has_a_gap_while_no_connection_has_it() {
+        assert_eq!(gaps(&[(12_000, 99_000), (99_000, 99_000)]), [(4_000, 9_000), (9_000, 14_000), (14_000, 16_000)]);
+        assert_eq!(gaps(&[(0, 99_000), (99_000, 99_000)]), [], "the other connection has it");
+        assert_eq!(gaps(&[(0, 22_000), (99_000, 99_000)]), [(21_000, 26_000)], "until that one ends");
+    }
+}

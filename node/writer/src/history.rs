@@ -1,0 +1,94 @@
+//! A stream's history: the periods that are known to be complete, and its gaps (docs/adr/0049).
+//!
+//! `records` defines what the checkpoint topic holds. On the owner, `recorder` decides what is written and when, `gap_list`
+//! keeps the gaps, and `clock` compares this node's clock with Kafka's. [`History`] evaluates what has been read back.
+
+pub(crate) mod clock;
+pub(crate) mod gap_list;
+pub(crate) mod recorder;
+mod records;
+
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
+
+pub use clock::KafkaTime;
+pub use recorder::Receipt;
+pub(crate) use records::POSITIONS_KEY;
+pub use records::{
+    Anchor, Checkpoint, CursorRecord, GapRecord, Hex, HistoryEntry, HistoryRecord, KindPosition, Positions,
+    RecordOrder, Symbol, SymbolPosition, TopicOffsets,
+};
+
+pub use crate::intervals::Intervals;
+
+/// A time that is further ahead of a clock than this comes from a clock that disagrees with it.
+pub const CLOCK_TOLERANCE_MS: u64 = 2_000;
+
+/// What the checkpoint topic and the headers say about a stream.
+#[derive(Debug, Clone, Default)]
+pub struct History {
+    /// By epoch and part.
+    pub checkpoints: BTreeMap<(u64, u32), Checkpoint>,
+    /// These two are by their keys.
+    gaps: BTreeMap<String, GapRecord>,
+    pub(crate) positions: BTreeMap<String, Arc<Positions>>,
+    /// The periods that an unbroken run of headers shows to be complete.
+    pub shown: Intervals,
+    /// The gaps that those headers list.
+    pub listed: Vec<GapRecord>,
+    /// One of the stream's topics is compacted.
+    pub is_compacted: bool,
+}
+
+impl Checkpoint {
+    /// Returns false if its time is ahead of this clock and was not compared with Kafka's.
+    pub fn is_credible(&self, now_ms: u64) -> bool {
+        self.clock_ahead_ms.is_some() || self.at_ms <= now_ms.saturating_add(CLOCK_TOLERANCE_MS)
+    }
+}
+
+impl History {
+    /// Adds the latest record with this key.
+    pub fn insert(&mut self, key: &str, record: HistoryRecord) {
+        match record {
+            HistoryRecord::Checkpoint(it) => drop(self.checkpoints.insert((it.epoch, it.part), *it)),
+            HistoryRecord::Gap(gap) => drop(self.gaps.insert(key.to_owned(), *gap)),
+            HistoryRecord::Positions(positions) => drop(self.positions.insert(key.to_owned(), positions)),
+        }
+    }
+
+    /// Returns the latest checkpoint from which a successor can continue.
+    pub fn last_checkpoint(&self, now_ms: u64) -> Option<&Checkpoint> {
+        self.checkpoints.values().rfind(|it| it.through_ms.is_some() && it.is_credible(now_ms))
+    }
+
+    /// Returns when the stream began, if that is known.
+    pub fn began_ms(&self) -> Option<u64> {
+        self.checkpoints.values().find_map(|it| it.began_ms)
+    }
+
+    /// Returns the recorded gaps, and then those that only headers list. The second value says which it is.
+    pub fn gaps(&self) -> impl Iterator<Item = (&GapRecord, bool)> {
+        let recorded: Intervals = self.gaps.values().map(GapRecord::period).collect();
+        let unrecorded = self.listed.iter().filter(move |gap| !recorded.covers(gap.period()));
+        self.gaps.values().map(|gap| (gap, true)).chain(unrecorded.map(|gap| (gap, false)))
+    }
+
+    /// Returns the periods that some evidence shows to be complete, and that nothing takes back.
+    pub fn complete(&self, now_ms: u64) -> Intervals {
+        let mut complete = self.shown.clone();
+        for checkpoint in self.checkpoints.values() {
+            checkpoint.withdrawn.iter().for_each(|period| complete.remove(period));
+            complete.extend(checkpoint.complete.iter().filter(|_| checkpoint.is_credible(now_ms)));
+        }
+        self.gaps().for_each(|(gap, _)| complete.remove(gap.period()));
+        complete
+    }
+
+    /// Returns the parts of `window` about which only the headers can still say something.
+    pub fn unsearched(&self, window: Range<u64>, now_ms: u64) -> Intervals {
+        let searched_ms = self.checkpoints.values().filter_map(|it| it.searched_until_ms.max(it.began_ms)).max();
+        let mut known = self.complete(now_ms);
+        known.extend(self.gaps().map(|(gap, _)| gap.period()));
+        known.outside(window.start.max(searched_ms.unwrap_or(0))..window.end)
+    }
+}

@@ -1,0 +1,196 @@
+//! Decides what an owner writes to the checkpoint topic, and when.
+//!
+//! Every record states something about data that is already committed, so it is true however late it arrives.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use super::{Checkpoint, History, HistoryEntry, Intervals, KafkaTime, gap_list::GapList};
+use crate::Backoff;
+
+const INTERVAL_MS: u64 = 60_000;
+/// The time between two writes while gaps change.
+const PAUSE_MS: u64 = 1_000;
+const RETRY: Backoff = Backoff::from_millis(1_000, INTERVAL_MS);
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+/// A part with this many gaps ends before its day does, so that a checkpoint stays small.
+const GAPS_PER_PART_MAX: usize = 128;
+/// The number of periods that are copied from the headers, and of records that wait while the topic refuses them.
+const COPIED_PERIODS_MAX: usize = 4_096;
+const WAITING_MAX: usize = 16_384;
+
+/// Kafka's answer to a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Receipt {
+    /// The offset of the last record. If it is lower than an earlier one, the topic has been created again.
+    pub offset: i64,
+    /// `None` if the topic keeps the producer's timestamps.
+    pub time: Option<KafkaTime>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Recorder {
+    pub(crate) gaps: GapList,
+    /// The fields of the current part that last from one checkpoint to the next.
+    pub(crate) part: Checkpoint,
+    /// The part calls no earlier time complete. `None` until the stream has begun.
+    pub(crate) from_ms: Option<u64>,
+    /// The periods of the gaps that have been reported during the part, or that reach into it.
+    excluded: Intervals,
+    /// The records that are to be written, by their keys, and those of the write in flight.
+    waiting: BTreeMap<String, HistoryEntry>,
+    in_flight: Option<Vec<HistoryEntry>>,
+    /// When the next checkpoint is due, and the earliest time of any write.
+    due_ms: u64,
+    not_before_ms: u64,
+    failures: u32,
+    /// A write has succeeded, so this node's clock has been compared with Kafka's if that is possible.
+    is_answered: bool,
+    last_offset: Option<i64>,
+    /// Checkpoints that Kafka has confirmed cover the time before this one.
+    recorded_ms: u64,
+    /// The write in flight has a gap.
+    is_writing_gaps: bool,
+    has_claimed: bool,
+    /// Why the last write has failed.
+    pub(crate) problem: Option<String>,
+}
+
+impl Recorder {
+    pub(crate) fn new(part: Checkpoint, from_ms: Option<u64>) -> Self {
+        Self { part, from_ms, ..Self::default() }
+    }
+
+    /// Notes that a period is not complete.
+    pub(crate) fn exclude(&mut self, period: Range<u64>) {
+        self.excluded.add(period);
+    }
+
+    pub(crate) fn is_answered(&self) -> bool {
+        self.is_answered
+    }
+
+    /// Returns whether a checkpoint of this epoch has called a period complete.
+    pub(crate) fn has_claimed(&self) -> bool {
+        self.has_claimed
+    }
+
+    /// Has the next checkpoint written without waiting for its interval.
+    pub(crate) fn hurry(&mut self) {
+        self.due_ms = 0;
+    }
+
+    pub(crate) fn is_due(&self, now_ms: u64) -> bool {
+        self.in_flight.is_none() && now_ms >= self.not_before_ms && (now_ms >= self.due_ms || self.gaps.has_changes())
+    }
+
+    /// Returns since when the stream has been complete without a checkpoint that says so, unless a gap has no record yet.
+    pub(crate) fn unrecorded_since_ms(&self) -> Option<u64> {
+        let after_gaps_ms = self.excluded.iter().next_back().map_or(0, |period| period.end);
+        self.from_ms
+            .filter(|_| self.is_answered && !self.gaps.has_changes() && !self.is_writing_gaps)
+            .map(|from_ms| from_ms.max(after_gaps_ms).max(self.recorded_ms))
+    }
+
+    pub(crate) fn enqueue(&mut self, entry: HistoryEntry) {
+        if self.waiting.len() < WAITING_MAX || self.waiting.contains_key(&entry.key) {
+            self.waiting.insert(entry.key.clone(), entry);
+        }
+    }
+
+    /// Completes a checkpoint that has the stream's present state, and returns all records that are to be written.
+    pub(crate) fn write(&mut self, mut checkpoint: Checkpoint, now_ms: u64) -> Vec<HistoryEntry> {
+        checkpoint.through_ms = checkpoint.through_ms.filter(|_| self.is_answered);
+        if let Some((from_ms, through_ms)) = self.from_ms.zip(checkpoint.through_ms) {
+            checkpoint.complete = self.excluded.outside(from_ms..through_ms);
+            self.has_claimed |= through_ms > from_ms;
+            checkpoint.withdrawn = self.excluded.within(0..from_ms).collect();
+            let is_over = through_ms / DAY_MS > from_ms / DAY_MS || self.excluded.len() >= GAPS_PER_PART_MAX;
+            if is_over && through_ms > from_ms {
+                self.begin_part(&checkpoint, through_ms);
+            }
+        } else {
+            checkpoint.withdrawn = self.excluded.clone();
+        }
+        self.is_writing_gaps |= self.gaps.has_changes();
+        self.gaps.take_entries().into_iter().chain([checkpoint.entry()]).for_each(|entry| self.enqueue(entry));
+        let mut entries: Vec<HistoryEntry> = std::mem::take(&mut self.waiting).into_values().collect();
+        // A key is removed only after the record that replaces it, and a checkpoint follows the gaps that it counts.
+        entries.sort_by_key(|entry| (entry.key.starts_with("checkpoint"), entry.value.is_none()));
+        self.in_flight = Some(entries.clone());
+        self.due_ms = now_ms + INTERVAL_MS;
+        self.not_before_ms = now_ms + PAUSE_MS;
+        entries
+    }
+
+    fn begin_part(&mut self, last: &Checkpoint, from_ms: u64) {
+        self.from_ms = Some(from_ms);
+        self.excluded.remove(0..from_ms);
+        self.part.part += 1;
+        self.part.records = 0;
+        self.part.began_ms = None;
+        self.part.start_offsets.clone_from(&last.end_offsets);
+    }
+
+    /// Takes the result of a write. Returns true if the topic has lost what was written to it before.
+    pub(crate) fn written(&mut self, result: Result<i64, String>, now_ms: u64) -> bool {
+        let entries = self.in_flight.take().unwrap_or_default();
+        let offset = match result {
+            Ok(offset) => offset,
+            Err(why) => {
+                for entry in entries {
+                    self.waiting.entry(entry.key.clone()).or_insert(entry);
+                }
+                self.problem = Some(why);
+                self.not_before_ms = now_ms + RETRY.delay_ms(self.failures);
+                self.failures += 1;
+                self.hurry();
+                return false;
+            }
+        };
+        self.problem = None;
+        self.failures = 0;
+        self.is_writing_gaps = false;
+        let through_ms = |entry: &HistoryEntry| match &entry.value {
+            Some(super::HistoryRecord::Checkpoint(checkpoint)) => checkpoint.through_ms,
+            _ => None,
+        };
+        self.recorded_ms = entries.iter().filter_map(through_ms).max().unwrap_or(0);
+        if !std::mem::replace(&mut self.is_answered, true) {
+            self.hurry();
+        }
+        let is_lost = self.last_offset.replace(offset).is_some_and(|last| offset <= last);
+        if is_lost {
+            self.gaps.forget_stored();
+            self.part.searched_until_ms = None;
+        }
+        is_lost
+    }
+
+    /// Takes over what earlier epochs have recorded, and copies what only their headers show.
+    pub(crate) fn recalled(&mut self, history: &History, now_ms: u64) {
+        let from_ms = self.from_ms.unwrap_or(0);
+        for (gap, _) in history.gaps().filter(|(gap, _)| gap.to_ms > from_ms) {
+            self.exclude(gap.from_ms.max(from_ms)..gap.to_ms);
+        }
+        let complete = history.complete(now_ms);
+        let shown = history.shown.iter().flat_map(|period| complete.within(period.start..period.end.min(from_ms)));
+        let mut copied: Vec<Range<u64>> = shown.collect();
+        copied.drain(..copied.len().saturating_sub(COPIED_PERIODS_MAX));
+        if !copied.is_empty() {
+            let earlier = history.checkpoints.get(&(self.part.epoch, 0)).into_iter().flat_map(|it| it.complete.iter());
+            let before = history.checkpoints.values().rfind(|it| it.through_ms.is_some_and(|ms| ms <= copied[0].start));
+            let checkpoint = Checkpoint {
+                connector: self.part.connector.clone(),
+                epoch: self.part.epoch,
+                at_ms: now_ms,
+                start_offsets: before.map(|it| it.end_offsets.clone()).unwrap_or_default(),
+                end_offsets: self.part.start_offsets.clone(),
+                complete: earlier.chain(copied).collect(),
+                ..Checkpoint::default()
+            };
+            self.enqueue(checkpoint.entry());
+        }
+        self.part.searched_until_ms = self.from_ms;
+        self.hurry();
+    }
+}

@@ -1,0 +1,385 @@
+//! Keeps an owner's history: passes its gaps to the recorder, writes checkpoints, and takes over what earlier owners knew.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use twinfeed_dedup::Confirmation;
+
+use super::{WriterStream, phase::StreamPhase};
+use crate::{
+    Backoff, Epoch,
+    completeness::ReportedGap,
+    fill::Bounds,
+    history::{
+        Checkpoint, CursorRecord, GapRecord, Hex, History, HistoryEntry, HistoryRecord, POSITIONS_KEY, Receipt,
+        TopicOffsets, recorder::Recorder,
+    },
+    io::{Now, RecallPlan, WriterOutput},
+    owner::StreamOwner,
+    record::OutRecord,
+    report::HistoryStatus,
+    settings::StreamConfig,
+};
+
+/// An interruption is recorded as an open gap after this time. A feed that replays may still make up for it.
+const INTERRUPTED_MS_MIN: u64 = 5_000;
+/// The status counts the gaps of this period, unless the archive is asked for older ones.
+const COUNTED_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+const STATUS_EVERY_MS: u64 = 500;
+const RECALL_RETRY: Backoff = Backoff::from_millis(2_000, 600_000);
+/// The number of records that a checkpoint keeps for a feed with a cursor.
+const CURSOR_RECORDS: usize = 64;
+/// A first subscription without marks is taken to have all its symbols after this time.
+const UNMARKED_START_MS: u64 = 30_000;
+
+/// Where an epoch's history begins. Times are Unix milliseconds.
+#[derive(Debug, Default)]
+pub(crate) struct HistoryStart {
+    /// The stream has been complete since this time, for which no checkpoint says so yet.
+    pub(crate) unrecorded_since_ms: Option<u64>,
+    pub(crate) flagged: Vec<ReportedGap>,
+    pub(crate) last_records: Vec<CursorRecord>,
+}
+
+/// An owner's state between two checkpoints.
+#[derive(Debug, Default)]
+pub(super) struct HistoryState {
+    /// The time through which the former owner had shown the stream to be complete.
+    inherited_ms: Option<u64>,
+    recall: Recall,
+    interrupted_since_ms: Option<u64>,
+    last_records: VecDeque<OutRecord>,
+    /// The entries of the headers whose gaps may have no record.
+    inherited_flags: Vec<ReportedGap>,
+    /// The former owner has said that all its gaps have records.
+    is_continued: bool,
+    /// The checkpoint topic has been created again since the last write.
+    is_lost: bool,
+    status_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Recall {
+    /// It follows the first write, which creates the topic and compares the clocks.
+    #[default]
+    AfterWrite,
+    Due {
+        at_ms: u64,
+        failures: u32,
+    },
+    Running {
+        failures: u32,
+    },
+    Done,
+}
+
+pub(super) fn named_offsets(owner: &StreamOwner, config: &StreamConfig) -> TopicOffsets {
+    let mut named = TopicOffsets::new();
+    for (number, offset) in owner.offsets.iter() {
+        if let Some((topic, partition)) = config.partitions.as_ref().and_then(|names| names.of(*number)) {
+            named.entry(topic).or_default().insert(partition, *offset);
+        }
+    }
+    named
+}
+
+impl WriterStream {
+    /// Begins the history of an owner that continues from `through_ms`, or begins the stream.
+    pub(super) fn begin_history(
+        &mut self,
+        owner: &mut StreamOwner,
+        start: HistoryStart,
+        through_ms: Option<u64>,
+        now: Now,
+    ) {
+        let part = Checkpoint {
+            connector: self.settings.connector.clone(),
+            epoch: owner.epoch.0,
+            part: 1,
+            start_offsets: named_offsets(owner, &self.settings),
+            last_records: start.last_records,
+            ..Checkpoint::default()
+        };
+        let from_ms =
+            through_ms.map(|through_ms| start.unrecorded_since_ms.map_or(through_ms, |ms| ms.min(through_ms)));
+        owner.recorder = Recorder::new(part, from_ms);
+        self.reporter.gaps.inherit_flagged(&start.flagged);
+        let inherited_flags = self.reporter.gaps.open();
+        for gap in self.reporter.gaps.unwritten().filter(|gap| !gap.filled) {
+            owner.recorder.exclude(gap.record().period());
+        }
+        let is_continued = start.unrecorded_since_ms.is_some();
+        self.history =
+            HistoryState { inherited_ms: through_ms, inherited_flags, is_continued, ..HistoryState::default() };
+        self.begin_fills(owner.epoch, through_ms.is_none(), now);
+        self.holds.books.iter_mut().for_each(|books| books.begin_epoch());
+    }
+
+    /// Returns the time before which every message is in the topic or in a reported gap, by this node's clock and Kafka's.
+    pub(crate) fn complete_through_ms(&self, now: Now) -> Option<u64> {
+        let StreamPhase::Owner(owner) = &self.phase else { return None };
+        let through_ms = owner.complete_through_ms(now)?;
+        let through_ms =
+            owner.symbols.through_ms().map_or(through_ms, |at_ms| through_ms.min(owner.clock.wall_ms(at_ms, now)));
+        let inherited_ms = self.history.inherited_ms.unwrap_or(0).min(through_ms);
+        Some(self.reporter.clock.earliest(through_ms, now).max(inherited_ms))
+    }
+
+    /// Passes the gaps that have been reported to the recorder.
+    pub(super) fn record_gaps(&mut self) {
+        let StreamPhase::Owner(owner) = &mut self.phase else { return };
+        for mut gap in self.reporter.take_new_gaps() {
+            gap.revision = self.settings.revision;
+            gap.has_books = self.settings.books.is_some();
+            self.holds.books.iter_mut().for_each(|books| books.gap_found(&gap));
+            let before = self.filler.as_ref().and_then(|filler| filler.positions_before(Bounds::of(&gap)));
+            owner.recorder.exclude(gap.period());
+            owner.recorder.gaps.add(gap, before);
+            self.history.status_ms = 0;
+        }
+    }
+
+    pub(super) fn note_committed(&mut self, records: &[OutRecord], now: Now) {
+        let StreamPhase::Owner(owner) = &mut self.phase else { return };
+        owner.recorder.part.records += records.len() as u64;
+        if self.settings.cursor.is_some() {
+            let last = &mut self.history.last_records;
+            last.extend(
+                records[records.len().saturating_sub(CURSOR_RECORDS)..]
+                    .iter()
+                    .filter(|it| it.subscription != 0)
+                    .cloned(),
+            );
+            last.drain(..last.len().saturating_sub(CURSOR_RECORDS));
+        }
+        if let Some(books) = &mut self.holds.books {
+            let own = self.numbering.live().map(|id| id.0);
+            let others = records.iter().filter(|record| record.subscription != 0 && Some(record.subscription) != own);
+            others.for_each(|record| books.note_other(&record.payload, record.received_at_ns / 1_000_000, now.ms()));
+        }
+        self.filler.iter_mut().for_each(|filler| filler.committed(records));
+    }
+
+    /// Notes the first record of a partition that lists these entries.
+    pub(crate) fn flagged(&mut self, entries: &[ReportedGap], number: i32, offset: i64) {
+        let Some((topic, partition)) = self.settings.partitions.as_ref().and_then(|names| names.of(number)) else {
+            return;
+        };
+        let StreamPhase::Owner(owner) = &mut self.phase else { return };
+        let is_listed =
+            |gap: &GapRecord| entries.iter().any(|it| !it.filled && it.from_ms <= gap.to_ms && gap.from_ms <= it.to_ms);
+        let has_offset = |gap: &GapRecord| gap.offsets.get(&topic).is_some_and(|known| known.contains_key(&partition));
+        for id in owner.recorder.gaps.select(|gap| is_listed(&gap.record) && !has_offset(&gap.record)) {
+            if let Some(gap) = owner.recorder.gaps.change(id) {
+                gap.record.offsets.entry(topic.clone()).or_default().insert(partition, offset);
+            }
+        }
+    }
+
+    pub(super) fn tick_history(&mut self, now: Now) {
+        self.reporter.clock.observe(now);
+        let through_ms = self.complete_through_ms(now);
+        let StreamPhase::Owner(owner) = &mut self.phase else { return };
+        if let Some(through_ms) =
+            through_ms.filter(|_| owner.recorder.from_ms.is_none() && owner.recorder.is_answered())
+        {
+            // The symbols of the first subscription may start one after another.
+            let allowance_ms = Confirmation::Acknowledged.allowance_ms();
+            let subscribed_ms = self.marks.subscribed.map(|(at_ms, _)| now.wall_ms_at(at_ms) + allowance_ms);
+            let first_ms = *self.history.inherited_ms.get_or_insert(through_ms);
+            let began_ms = subscribed_ms.or((through_ms > first_ms + UNMARKED_START_MS).then_some(through_ms));
+            let began_ms = began_ms.map(|at_ms| self.reporter.clock.widen(0, at_ms.max(first_ms)).1);
+            (owner.recorder.from_ms, owner.recorder.part.began_ms) = (began_ms, began_ms);
+        }
+        let is_first_period =
+            |recorder: &Recorder| recorder.part.began_ms.is_some_and(|at_ms| through_ms > Some(at_ms));
+        let since_ms = owner.merge.is_interrupted().then(|| self.history.interrupted_since_ms.unwrap_or(now.ms()));
+        self.history.interrupted_since_ms = since_ms;
+        let is_interrupted = since_ms.is_some_and(|since_ms| now.ms() >= since_ms + INTERRUPTED_MS_MIN);
+        let has_begun = is_first_period(&owner.recorder) && !owner.recorder.has_claimed();
+        if std::mem::replace(&mut owner.recorder.part.interrupted, is_interrupted) != is_interrupted || has_begun {
+            owner.recorder.hurry();
+        }
+        if owner.recorder.is_due(now.ms()) {
+            self.write_checkpoint(now);
+        }
+        self.recall(now);
+        if now.ms() >= self.history.status_ms + STATUS_EVERY_MS {
+            self.history.status_ms = now.ms();
+            self.update_history_status(now);
+        }
+    }
+
+    /// Writes a checkpoint now. An owner's last one does not wait for the write before it.
+    pub(crate) fn write_checkpoint(&mut self, now: Now) {
+        self.record_gaps();
+        let through_ms = self.complete_through_ms(now);
+        let StreamPhase::Owner(owner) = &mut self.phase else { return };
+        if let Some(cursor) = &self.settings.cursor {
+            let new = self.history.last_records.drain(..).filter_map(|it| {
+                let (cursor, fingerprint) = (cursor.read(&it.payload)?.into_owned(), Hex(it.fingerprint));
+                Some(CursorRecord {
+                    cursor,
+                    record: (it.epoch, it.sequence),
+                    fingerprint,
+                    subscription: it.subscription,
+                    index: it.index,
+                })
+            });
+            let last = &mut owner.recorder.part.last_records;
+            last.extend(new);
+            last.drain(..last.len().saturating_sub(CURSOR_RECORDS));
+        }
+        let is_lost = std::mem::take(&mut self.history.is_lost);
+        let (positions, has_positions) =
+            self.filler.as_mut().map(|filler| filler.take_positions(is_lost)).unwrap_or_default();
+        if let Some(positions) = positions {
+            let value = Some(HistoryRecord::Positions(positions));
+            owner.recorder.enqueue(HistoryEntry { key: POSITIONS_KEY.to_owned(), value });
+        }
+        let checkpoint = Checkpoint {
+            at_ms: now.wall_ms(),
+            clock_ahead_ms: self.reporter.clock.ahead_ms(now),
+            through_ms,
+            end_offsets: named_offsets(owner, &self.settings),
+            gap_count: self.reporter.gaps.committed_count(),
+            flagged: self.reporter.gaps.flagged().to_vec(),
+            unflagged: self.reporter.gaps.unwritten().collect(),
+            has_positions,
+            ..owner.recorder.part.clone()
+        };
+        let entries = owner.recorder.write(checkpoint, now.ms());
+        if self.settings.has_history {
+            self.outputs.push(WriterOutput::Record { stream: self.settings.stream, epoch: owner.epoch, entries });
+        } else {
+            owner.recorder.written(Ok(now.us.cast_signed()), now.ms());
+        }
+    }
+
+    pub(crate) fn recorded(&mut self, epoch: Epoch, result: Result<Receipt, String>, now: Now) {
+        if let Ok(Receipt { time: Some(time), .. }) = result {
+            self.reporter.clock.measured(time, now);
+        }
+        let StreamPhase::Owner(owner) = &mut self.phase else { return };
+        if owner.epoch != epoch {
+            return;
+        }
+        let recorder = &mut owner.recorder;
+        if result.is_ok() && !recorder.is_answered() {
+            // The first gaps were reported before the clocks had been compared.
+            recorder.from_ms =
+                recorder.from_ms.map(|from_ms| from_ms.min(self.reporter.clock.widen(0, now.wall_ms()).1));
+            for (_, gap) in recorder.gaps.iter().filter(|(_, gap)| gap.is_own) {
+                self.reporter.widen_gap(&gap.record);
+            }
+        }
+        let is_wanted =
+            self.filler.is_some() || result.is_ok() && recorder.from_ms.is_some() && recorder.part.began_ms.is_none();
+        let is_lost = recorder.written(result.map(|receipt| receipt.offset), now.ms());
+        if is_lost || is_wanted && self.history.recall == Recall::AfterWrite {
+            self.history.recall = Recall::Due { at_ms: 0, failures: 0 };
+            self.history.is_continued &= !is_lost;
+            self.history.is_lost = is_lost;
+            self.recall(now);
+        }
+    }
+
+    /// Has the history read again, because the stream has got an archive.
+    pub(super) fn recall_again(&mut self) {
+        self.history.recall = Recall::Due { at_ms: 0, failures: 0 };
+    }
+
+    fn recall(&mut self, now: Now) {
+        let (Recall::Due { at_ms, failures }, StreamPhase::Owner(owner)) = (self.history.recall, &self.phase) else {
+            return;
+        };
+        if now.ms() >= at_ms && self.settings.has_history {
+            self.history.recall = Recall::Running { failures };
+            let recorder = &owner.recorder;
+            let until_ms = recorder.from_ms.filter(|_| recorder.part.began_ms.is_none());
+            let age_ms = self.settings.archive.as_ref().map_or(0, |rules| rules.age_ms_max).max(COUNTED_MS);
+            let since_ms = now.wall_ms().saturating_sub(age_ms);
+            let plan = RecallPlan { epoch: owner.epoch, since_ms, until_ms, is_continued: self.history.is_continued };
+            self.outputs.push(WriterOutput::Recall { stream: self.settings.stream, plan });
+        }
+    }
+
+    pub(crate) fn recalled(&mut self, epoch: Epoch, result: Result<Box<History>, String>, now: Now) {
+        let (Recall::Running { failures }, StreamPhase::Owner(owner)) = (self.history.recall, &mut self.phase) else {
+            return;
+        };
+        if owner.epoch != epoch {
+            return;
+        }
+        let mut history = match result {
+            Ok(history) => history,
+            Err(why) => {
+                self.history.recall =
+                    Recall::Due { at_ms: now.ms() + RECALL_RETRY.delay_ms(failures), failures: failures + 1 };
+                if self.filler.is_some() {
+                    self.reporter.not_backfilled((now.wall_ms().saturating_sub(COUNTED_MS), now.wall_ms()), &why, now);
+                }
+                return self.with_filler(now, |filler, context| filler.recalled(None, false, context));
+            }
+        };
+        self.history.recall = Recall::Done;
+        let last = history.checkpoints.values().rfind(|it| it.epoch < epoch.0 && it.through_ms.is_some());
+        let stored = history.positions.get(POSITIONS_KEY).filter(|_| last.is_some_and(|it| it.has_positions)).cloned();
+        let flagged = last.map(|last| last.flagged.clone()).unwrap_or_default();
+        let listed = history
+            .listed
+            .iter()
+            .filter(|gap| !gap.filled)
+            .map(|gap| ReportedGap::new(gap.from_ms, gap.to_ms, gap.cause));
+        self.reporter.gaps.inherit_flagged(&flagged.iter().copied().chain(listed).collect::<Vec<_>>());
+        let unlisted = self.history.inherited_flags.drain(..).chain(flagged).map(|flag| flag.record());
+        let unlisted: Vec<GapRecord> =
+            unlisted.filter(|gap| history.listed.iter().all(|it| it.period() != gap.period())).collect();
+        history.listed.extend(unlisted);
+
+        let recorder = &mut owner.recorder;
+        recorder.recalled(&history, now.wall_ms());
+        for (gap, is_stored) in history.gaps() {
+            let own = history.positions.get(&gap.positions_key()).map(|positions| (Arc::clone(positions), true));
+            let is_before = |it: &Arc<_>| !gap.filled && precedes(it, gap);
+            let before = own.or_else(|| stored.clone().filter(is_before).map(|positions| (positions, false)));
+            recorder.gaps.inherit(gap.clone(), before, is_stored);
+        }
+        let lacks_positions = |gap: &crate::history::gap_list::KeptGap| gap.before.is_none() && !gap.record.filled;
+        for id in recorder
+            .gaps
+            .select(|gap| lacks_positions(gap) && stored.as_ref().is_some_and(|it| precedes(it, &gap.record)))
+        {
+            recorder.gaps.change(id).into_iter().for_each(|gap| gap.before.clone_from(&stored));
+        }
+        let filled = recorder.gaps.select(|gap| gap.record.filled);
+        self.reporter.withdraw_gaps(&recorder.gaps, &filled, 0);
+        self.with_filler(now, |filler, context| filler.recalled(stored, history.is_compacted, context));
+    }
+
+    fn update_history_status(&mut self, now: Now) {
+        let through_ms = self.complete_through_ms(now);
+        let StreamPhase::Owner(owner) = &self.phase else { return };
+        let age_ms = self.settings.archive.as_ref().map_or(0, |rules| rules.age_ms_max).max(COUNTED_MS);
+        let open = owner.recorder.gaps.open().map(|(_, gap)| &gap.record);
+        let open: Vec<&GapRecord> = open.filter(|gap| now.wall_ms().saturating_sub(gap.to_ms) <= age_ms).collect();
+        let is_archived = |gap: &&&GapRecord| self.filler.is_some() && gap.is_fillable();
+        let mut fill = self.filler.as_ref().and_then(|filler| filler.progress());
+        if let Some(gap) = open.iter().filter(is_archived).find(|gap| fill.is_none() && !gap.problem.is_empty()) {
+            let (from_ms, to_ms, reason) = (gap.from_ms, gap.to_ms, gap.problem.clone());
+            fill = Some(crate::report::FillProgress { from_ms, to_ms, is_stuck: true, reason, ..Default::default() });
+        }
+        self.reporter.set_history(HistoryStatus {
+            open_gaps: open.len() as u64,
+            fillable_gaps: open.iter().filter(is_archived).count() as u64,
+            oldest_gap_ms: open.iter().map(|gap| gap.from_ms).min(),
+            interrupted_since_ms: through_ms.filter(|_| owner.recorder.part.interrupted),
+            fill,
+            checkpoint_problem: owner.recorder.problem.clone(),
+            clock_ahead_ms: self.reporter.clock.ahead_ms(now).unwrap_or(0) / 1_000 * 1_000,
+        });
+    }
+}
+
+fn precedes(positions: &Arc<crate::history::Positions>, gap: &GapRecord) -> bool {
+    Bounds::of(gap).follows(positions.at_ms, positions.record)
+}

@@ -1,0 +1,300 @@
+//! Holds a stream's traffic back while a snapshot is fetched, because that is older than the updates which arrive meanwhile.
+//!
+//! The request for a book holds its symbol, and a further connection holds all symbols. Only the owner's connection is held by
+//! symbol. The other traffic, which is the marks and the other subscription, is deferred until the holds that began before it have
+//! ended. So a mark never passes a held update, and the other subscription cannot supply one before its snapshot is written.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use super::{WriterStream, phase::StreamPhase};
+use crate::{
+    NodeId,
+    fill::FetchError,
+    frame::{Frame, SubscriptionEvent},
+    io::{ConnectionSlot, Now, WriterOutput},
+    relay::StandbyMessage,
+    snapshots::{
+        books::{BookSink, Books},
+        places::places,
+    },
+};
+
+/// With more deferred events than this, all holds end.
+const DEFERRED_MAX: usize = 10_000;
+/// Failures to fetch books are summarised in one event for this time.
+const REPORT_INTERVAL_MS: u64 = 30_000;
+const REFRESH_MS_MAX: u64 = 5_000;
+const REFRESH_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The snapshots of a connection are taken as complete when none has arrived for this long.
+const COMPLETE_AFTER_MS: u64 = 200;
+
+/// What arrives for a stream from its connections and from the relay.
+#[derive(Debug)]
+pub(crate) enum Traffic {
+    Fed(ConnectionSlot, SubscriptionEvent),
+    FromStandby(StandbyMessage, NodeId),
+    Ledger(Bytes),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Holds {
+    pub(super) books: Option<Box<Books>>,
+    refresh: Option<Box<Refresh>>,
+    /// Each event with the first hold that it does not wait for.
+    deferred: VecDeque<(u64, Traffic)>,
+    /// When the last refresh ended, or the stream became eligible for one, and whether it failed.
+    refreshed: Option<(u64, bool)>,
+    /// The first failure of a book that has not been reported, and the number of them.
+    unreported: Option<(String, u64)>,
+    report_at_ms: u64,
+}
+
+/// A further connection that delivers fresh snapshots.
+#[derive(Debug, Default)]
+struct Refresh {
+    began_ms: u64,
+    /// When it was subscribed or last delivered a snapshot.
+    last_snapshot_ms: Option<u64>,
+    further: Vec<Frame>,
+    own: Vec<Frame>,
+    bytes: usize,
+}
+
+impl Holds {
+    /// Returns the number of the oldest hold and that of the next, which are equal if there is none.
+    fn numbers(&self) -> (u64, u64) {
+        match (&self.books, &self.refresh) {
+            (_, Some(_)) => (0, u64::MAX),
+            (Some(books), None) => (books.oldest_hold(), books.next_hold()),
+            (None, None) => (u64::MAX, u64::MAX),
+        }
+    }
+
+    /// Returns since when traffic has been held back.
+    pub(super) fn since_ms(&self) -> Option<u64> {
+        self.refresh.as_ref().map(|refresh| refresh.began_ms).or_else(|| self.books.as_ref()?.held_since_ms())
+    }
+
+    /// Drops the messages of a relay session that the writer has ended.
+    pub(super) fn forget_relayed(&mut self) {
+        self.deferred.retain(|(_, traffic)| matches!(traffic, Traffic::Fed(..)));
+    }
+}
+
+struct Sink<'a>(&'a mut WriterStream, Now);
+
+impl BookSink for Sink<'_> {
+    fn pass(&mut self, frames: Vec<Frame>) {
+        self.0.take_own_frames(frames, self.1);
+    }
+
+    fn has(&self, update: &Frame) -> bool {
+        matches!(&self.0.phase, StreamPhase::Owner(owner) if owner.knows(update))
+    }
+
+    fn insert(&mut self, book: Frame) -> bool {
+        self.0.insert(book)
+    }
+}
+
+impl WriterStream {
+    #[inline]
+    pub(crate) fn receive(&mut self, traffic: Traffic, now: Now) {
+        if let Traffic::Fed(ConnectionSlot::Primary, event) = &traffic
+            && !matches!(event, SubscriptionEvent::Marked { subscription, .. } if self.numbering.socket() != Some(*subscription))
+        {
+            self.inbox.consumed();
+        }
+        if self.holds.books.is_none() && self.holds.refresh.is_none() {
+            return self.deliver(traffic, now);
+        }
+        let is_owner = matches!(self.phase, StreamPhase::Owner(_));
+        match (traffic, &mut self.holds.books) {
+            (Traffic::Fed(ConnectionSlot::Snapshots, event), _) => self.refresh_event(event, now),
+            (Traffic::Fed(ConnectionSlot::Primary, SubscriptionEvent::Frames { subscription, mut frames }), books) => {
+                if let Some(refresh) = &mut self.holds.refresh {
+                    refresh.bytes += frames.iter().map(Frame::bytes).sum::<usize>();
+                    return refresh.own.append(&mut frames);
+                }
+                if let Some(books) = books.as_mut().filter(|_| is_owner) {
+                    frames = books.take(frames, now.ms());
+                }
+                self.deliver(
+                    Traffic::Fed(ConnectionSlot::Primary, SubscriptionEvent::Frames { subscription, frames }),
+                    now,
+                );
+            }
+            (traffic @ Traffic::Fed(ConnectionSlot::Primary, SubscriptionEvent::Marked { mark, .. }), books) => {
+                books.iter_mut().for_each(|books| books.mark(mark));
+                self.holds.deferred.push_back((self.holds.numbers().1, traffic));
+            }
+            (traffic @ Traffic::Fed(ConnectionSlot::Primary, SubscriptionEvent::Refused { .. }), _) => {
+                self.deliver(traffic, now)
+            }
+            (traffic @ Traffic::Fed(ConnectionSlot::Primary, _), _) => {
+                self.release_holds(now);
+                self.holds.books.iter_mut().for_each(|books| books.connection_changed());
+                self.deliver(traffic, now);
+            }
+            (traffic, _) => self.holds.deferred.push_back((self.holds.numbers().1, traffic)),
+        }
+        self.advance_holds(now);
+    }
+
+    /// Writes the books whose places are known, and passes on the traffic that no longer waits.
+    fn advance_holds(&mut self, now: Now) {
+        if self.holds.deferred.len() > DEFERRED_MAX {
+            return self.release_holds(now);
+        }
+        if let Some(mut books) = self.holds.books.take() {
+            books.advance(&mut Sink(self, now), now.ms());
+            self.holds.books = Some(books);
+        }
+        self.deliver_deferred(now);
+    }
+
+    fn deliver_deferred(&mut self, now: Now) {
+        let (oldest, _) = self.holds.numbers();
+        while let Some((_, traffic)) = self.holds.deferred.pop_front_if(|(hold, _)| *hold <= oldest) {
+            if !self.must_end_relay || matches!(traffic, Traffic::Fed(..)) {
+                self.deliver(traffic, now);
+            }
+        }
+    }
+
+    /// Ends all holds and passes their traffic on, before the stream's state changes. Their snapshots are still due.
+    pub(crate) fn release_holds(&mut self, now: Now) {
+        self.end_refresh(Ok(Vec::new()), now);
+        if let Some(mut books) = self.holds.books.take() {
+            books.release(&mut Sink(self, now), now.ms());
+            self.holds.books = Some(books);
+        }
+        self.deliver_deferred(now);
+    }
+
+    /// Applies the stream's settings, while nothing is held.
+    pub(super) fn configure_books(&mut self) {
+        self.holds.books = self.settings.books.clone().map(|rules| {
+            let mut books = self.holds.books.take().unwrap_or_else(|| Box::new(Books::new(rules.clone())));
+            books.configure(rules, &self.settings.symbols);
+            books
+        });
+    }
+
+    /// Writes a message of another source directly after the owner's last frame. Returns false if that is not possible now.
+    pub(crate) fn insert(&mut self, frame: Frame) -> bool {
+        !self.is_leaving && self.owner().is_some_and(|owner| owner.insert(frame))
+    }
+
+    pub(crate) fn book_fetched(&mut self, hold: u64, result: Result<(u64, Frame), FetchError>, now: Now) {
+        self.holds.books.iter_mut().for_each(|books| books.answered(hold, result.clone(), now.ms()));
+        self.advance_holds(now);
+    }
+
+    /// Returns whether this node's connection leads the stream, so that a snapshot can be placed among its frames.
+    fn is_leading(&self) -> bool {
+        !self.is_leaving && self.merge_status().is_some_and(|it| it.own_aligned && it.own_behind_since_ms.is_none())
+    }
+
+    /// Requests the books that are due, and reports failures. Returns whether a book waits for the answer to a ping.
+    pub(super) fn tick_holds(&mut self, now: Now) -> bool {
+        self.tick_refresh(now);
+        if self.holds.books.is_none() {
+            return false;
+        }
+        let (stream, is_leading) = (self.id(), self.is_leading());
+        let Holds { books: Some(books), unreported, report_at_ms, .. } = &mut self.holds else { return false };
+        while let Some((hold, symbol)) = is_leading.then(|| books.next_request(now.ms())).flatten() {
+            self.outputs.push(WriterOutput::FetchBook { stream, hold, symbol });
+        }
+        let wants_ping = books.wants_ping();
+        for why in books.take_failures() {
+            unreported.get_or_insert((why, 0)).1 += 1;
+        }
+        if let Some((why, count)) = unreported.take_if(|_| now.ms() >= *report_at_ms) {
+            *report_at_ms = now.ms() + REPORT_INTERVAL_MS;
+            let others = if count > 1 { format!("; {} more attempts have failed", count - 1) } else { String::new() };
+            self.reporter
+                .snapshot_failed(format!("a book was not written, and will be fetched again: {why}{others}"), now);
+        }
+        self.advance_holds(now);
+        wants_ping
+    }
+
+    pub(crate) fn is_refreshing(&self) -> bool {
+        self.holds.refresh.is_some()
+    }
+
+    pub(crate) fn is_refresh_due(&mut self, now: Now) -> bool {
+        let Some(rules) = self.settings.refresh.as_ref().filter(|_| !self.is_refreshing()) else { return false };
+        let (at_ms, _) = *self.holds.refreshed.get_or_insert((now.ms(), false));
+        now.ms() >= at_ms + rules.interval_ms && self.is_leading()
+    }
+
+    pub(crate) fn begin_refresh(&mut self, now: Now) {
+        self.holds.refresh = Some(Box::new(Refresh { began_ms: now.ms(), ..Refresh::default() }));
+        self.outputs.push(WriterOutput::Connect { stream: self.id(), slot: ConnectionSlot::Snapshots });
+    }
+
+    fn refresh_event(&mut self, event: SubscriptionEvent, now: Now) {
+        let Some((refresh, rules)) = self.holds.refresh.as_mut().zip(self.settings.refresh.as_ref()) else { return };
+        match event {
+            SubscriptionEvent::Frames { frames, .. } => {
+                if frames.iter().any(|frame| rules.is_snapshot.read(&frame.payload)) {
+                    refresh.last_snapshot_ms = Some(now.ms());
+                }
+                refresh.bytes += frames.iter().map(Frame::bytes).sum::<usize>();
+                refresh.further.extend(frames);
+            }
+            SubscriptionEvent::Opened { .. } => refresh.last_snapshot_ms = Some(now.ms()),
+            SubscriptionEvent::Closed { reason, .. }
+            | SubscriptionEvent::ConnectFailed { reason, .. }
+            | SubscriptionEvent::GaveUp { reason } => self.end_refresh(Err(reason), now),
+            SubscriptionEvent::Marked { .. } | SubscriptionEvent::Refused { .. } => {}
+        }
+    }
+
+    /// Ends the refresh if its snapshots have a place, or its time is up.
+    fn tick_refresh(&mut self, now: Now) {
+        let Some((refresh, rules)) = self.holds.refresh.as_ref().zip(self.settings.refresh.as_ref()) else { return };
+        let is_overdue = now.ms() >= refresh.began_ms + REFRESH_MS_MAX || refresh.bytes >= REFRESH_BYTES_MAX;
+        let placed = match refresh.last_snapshot_ms {
+            Some(at_ms) if is_overdue || now.ms() >= at_ms + COMPLETE_AFTER_MS => {
+                places(&refresh.further, &refresh.own, &rules.is_snapshot, &self.settings.identity)
+                    .map_err(|why| why.to_string())
+            }
+            _ => Err(format!("the connection was not subscribed within {} s", REFRESH_MS_MAX / 1_000)),
+        };
+        if placed.is_ok() || is_overdue {
+            self.end_refresh(placed, now);
+        }
+    }
+
+    /// Passes on the held frames, with each snapshot before the frame at its position.
+    fn end_refresh(&mut self, placed: Result<Vec<(usize, Frame)>, String>, now: Now) {
+        let Some(refresh) = self.holds.refresh.take() else { return };
+        self.outputs.push(WriterOutput::Disconnect { stream: self.id(), slot: ConnectionSlot::Snapshots });
+        let is_cancelled = placed.as_ref().is_ok_and(Vec::is_empty);
+        let mut failure = placed.as_ref().err().cloned();
+        let mut own = refresh.own.into_iter();
+        let mut passed = 0;
+        for (position, snapshot) in placed.unwrap_or_default() {
+            self.take_own_frames(own.by_ref().take(position - passed).collect(), now);
+            passed = position;
+            if !self.insert(snapshot) {
+                failure = Some("the subscriptions were being aligned".to_owned());
+            }
+        }
+        self.take_own_frames(own.collect(), now);
+        self.deliver_deferred(now);
+        if !is_cancelled {
+            let had_failed =
+                self.holds.refreshed.replace((now.ms(), failure.is_some())).is_some_and(|(_, failed)| failed);
+            if let Some(why) = failure.filter(|_| !had_failed) {
+                self.reporter.snapshot_failed(format!("a fresh snapshot was not written: {why}"), now);
+            }
+        }
+    }
+}
