@@ -6,11 +6,27 @@ import { marked, millis, some, span, time } from "./words.js";
 
 const REFRESH_MS = 30_000;
 const GAPS_LISTED_MAX = 10;
+const SYMBOLS_LISTED_MAX = 5;
 // In percent of the timeline: a gap of a second must be visible in a day.
 const GAP_WIDTH_MIN = 0.3;
 const SVG = "http://www.w3.org/2000/svg";
 
-/** @typedef {{ state: string, from_ms: number, to_ms: number, cause: string }} Period */
+/**
+ * @typedef {object} Period
+ * @property {string} state
+ * @property {number} from_ms
+ * @property {number} to_ms
+ * @property {string} cause
+ * @property {boolean} [ongoing]
+ * @property {string[]} [symbols]
+ * @property {string} [covers]
+ * @property {boolean} [has_books]
+ * @property {number | null} [books_valid_ms]
+ * @property {string} [problem]
+ * @property {number} [written]
+ * @property {boolean} [expired]
+ * @property {string} [unknown_reason]
+ */
 
 export class Coverage {
   #box;
@@ -55,8 +71,9 @@ export class Coverage {
     this.#nextAt = Infinity;
     let content;
     try {
-      const { periods } = await ask(`api/streams/${name(this.#stream)}/coverage?seconds=${seconds}`, { signal: request.signal });
-      content = timeline(periods, seconds * 1000);
+      const { periods, checkpoint_problem: problem } = await ask(`api/streams/${name(this.#stream)}/coverage?seconds=${seconds}`, { signal: request.signal });
+      const warning = problem && h("p", {}, marked("warn", h("span", {}, `Only the records' headers were read: ${problem}.`)));
+      content = [timeline(periods, seconds * 1000), warning];
     } catch (error) {
       content = h("p", {}, marked("warn", h("span", {}, `The coverage cannot be read: ${error instanceof Error ? error.message : error}.`)));
     }
@@ -98,6 +115,7 @@ function timeline(periods, lengthMs) {
       inState("filled").length > 0 && marked("warn", some(inState("filled").length, "filled gap")),
       marked("off", `unknown for ${total("unknown")}`),
     ]),
+    periods.some((period) => period.expired) && h("p", {}, "Retention has removed records of a complete period."),
     gaps.length > 0 && h("ol", { class: "events" }, gaps.slice(0, GAPS_LISTED_MAX).map(line)),
     gaps.length > GAPS_LISTED_MAX && h("small", {}, "wsctl connector coverage lists the earlier gaps, and the offsets of all."),
   ];
@@ -119,6 +137,8 @@ function segment(period, fromMs, lengthMs) {
   for (const [key, value] of Object.entries(attributes)) rect.setAttribute(key, value);
   const title = document.createElementNS(SVG, "title");
   title.textContent = `${period.state} from ${new Date(period.from_ms).toISOString()} to ${new Date(period.to_ms).toISOString()}`;
+  if (period.unknown_reason) title.textContent += `: ${period.unknown_reason.replaceAll("_", " ")}`;
+  if (period.expired) title.textContent += "; retention has removed records";
   rect.append(title);
   return rect;
 }
@@ -126,5 +146,21 @@ function segment(period, fromMs, lengthMs) {
 /** @param {Period} gap */
 function line(gap) {
   const kind = h("span", { class: `kind ${gap.state === "gap" ? "bad" : "warn"}` }, gap.state);
-  return h("li", {}, time(gap.from_ms), " ", kind, " ", h("span", {}, `${millis(gap.to_ms - gap.from_ms)}: ${cause(gap)}`));
+  return h("li", {}, time(gap.from_ms), " ", kind, " ", h("span", {}, `${millis(gap.to_ms - gap.from_ms)}: ${cause(gap)}`, details(gap)));
+}
+
+/** @param {Period} gap */
+function details(gap) {
+  const symbols = gap.symbols ?? [];
+  const more = symbols.length > SYMBOLS_LISTED_MAX ? ` and ${symbols.length - SYMBOLS_LISTED_MAX} more` : "";
+  const books = gap.books_valid_ms ? ["books are valid again from ", time(gap.books_valid_ms)] : gap.has_books && "books are not known to be valid again";
+  const parts = [
+    gap.ongoing && "it still lasts",
+    symbols.length > 0 && `only ${symbols.slice(0, SYMBOLS_LISTED_MAX).join(", ")}${more}`,
+    gap.covers && `covers ${gap.covers}`,
+    gap.written && `${some(gap.written, "message")} written from the archive`,
+    books,
+    gap.problem,
+  ];
+  return parts.filter(Boolean).map((part) => ["; ", part]);
 }

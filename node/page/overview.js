@@ -115,7 +115,7 @@ function heading({ sort, title, number, wide, hint }) {
 function row(stream, nowMs) {
   const { level, word, text } = redundancy(stream);
   const silent = silence(stream, nowMs);
-  const said = stream.message || stream.note;
+  const said = stream.message || stream.note || stream.history?.[0];
   const runs = stream.state === "running";
   const waiting = stream.state === "unknown" ? null : stream.waiting;
   const line = (role) => {

@@ -69,6 +69,7 @@ function title(stream, config, caller) {
     h("nav", {}, h("a", { href: "#/" }, "All connectors")),
     h("div", { class: "title" }, h("h1", {}, stream.name), state(stream), isOff ? null : marked(level, word), h("span", { class: "actions" }, actions)),
     h("p", {}, stream.message ? marked("warn", h("span", {}, stream.message)) : stream.note || text),
+    stream.history?.map((note) => h("p", {}, marked("warn", h("span", {}, note)))),
   ];
 }
 

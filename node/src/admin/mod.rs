@@ -53,6 +53,7 @@ pub(crate) use self::{
     caller::Caller,
     changes::KeyChange,
     connectors::{ChangeOptions, Saved, Update, find_connector},
+    coverage::CoverageWindow,
     effect::Effect,
     error::{CONFIG_FIELD, Error, Subject},
     events::EventQuery,

@@ -132,4 +132,5 @@ pub(crate) fn snapshot(raft: &RaftHandle, view: ClusterView, workers: impl FnOnc
         ..workers()
     };
     ClusterSnapshot::new(state, RaftPosition { node_id, leader, term, applied_index, voters }, view, own)
+        .with_clocks(raft.clocks_ahead_ms())
 }

@@ -19,6 +19,7 @@ use twinfeed_model::{
 use twinfeed_proto::internal::{
     Envelope, PresenceReport, PresenceView, presence_service_client::PresenceServiceClient,
 };
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{
     EVENTS_BYTES_MAX, LeaderUpdate, PresenceMessage,
@@ -233,6 +234,7 @@ impl PresenceSender {
             suspects,
             through: local.events.through(),
             events: events.into_iter().map(|event| (*event).clone()).collect(),
+            sent_at_ms: Some(wall_ms()),
         };
         let has_news = self.report.has_news || !reported.suspects.is_empty() || !reported.events.is_empty();
         if !has_news && self.sent_at.elapsed() + REPORT_EVERY < self.pause_max {
@@ -282,6 +284,7 @@ impl PresenceClient {
         if !view_is_whole {
             return Err(Status::internal("an update from the leader depends on an earlier one that was not received"));
         }
+        self.raft.clocks_ahead_ms.send_replace(update.clocks_ahead_ms);
         update.events.into_iter().for_each(|event| self.events.receive(event));
         sender.pause_max = Duration::from_millis(update.report_pause_ms.unwrap_or(0));
         let is_first = sender.events.is_none();

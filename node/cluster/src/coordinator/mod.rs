@@ -4,7 +4,7 @@
 //! node but decides only on the leader. `leave` handles a graceful departure. These modules are pure: `failure_detector`
 //! (liveness), `facts` (input of placement), `damping` (holds after a move), `rolling_update` (rolling updates), `balance`
 //! (balancing moves), `handover` (make before break), `idle` (moves of idle streams), `slow_kafka` (holds while Kafka is
-//! slow for all) and `changes` (report deltas).
+//! slow for all), `clocks` (differences between the nodes' clocks) and `changes` (report deltas).
 //!
 //! The same streams replicate the event logs: each end states which events it has and sends those that the other
 //! lacks, so an event arrives as long as one node still has it.
@@ -19,6 +19,7 @@ mod balance;
 mod changes;
 mod chunks;
 mod client;
+mod clocks;
 mod damping;
 mod facts;
 mod failure_detector;
@@ -49,7 +50,10 @@ use twinfeed_model::{
 };
 pub use watchdog::RuntimeWatchdog;
 
-use self::changes::{ReportChange, ViewChange};
+use self::{
+    changes::{ReportChange, ViewChange},
+    clocks::ClockOffsets,
+};
 pub use crate::deprecated::coordinator::*;
 
 /// A callback that adds the coordinator's events to the event log.
@@ -77,6 +81,9 @@ struct PresenceMessage {
     /// The events that the node already has.
     through: EventWatermarks,
     events: Vec<NumberedEvent>,
+    /// The node's wall-clock time. An older node does not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sent_at_ms: Option<u64>,
 }
 
 /// The leader's message to every node, sent as JSON in `PresenceView`.
@@ -89,6 +96,9 @@ struct LeaderUpdate {
     /// How long a node without news may wait between two reports. An older leader does not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     report_pause_ms: Option<u64>,
+    /// Empty while the clocks agree.
+    #[serde(default, skip_serializing_if = "ClockOffsets::is_empty")]
+    clocks_ahead_ms: ClockOffsets,
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 use twinfeed_model::{event::EventWatermarks, ids::NodeId, report::NodeReport};
 use twinfeed_proto::internal::{PresenceReport, PresenceView, presence_service_server::PresenceService};
 use twinfeed_runtime::{
-    clock::next_multiple,
+    clock::{next_multiple, wall_ms},
     supervise::{JobKind, Spawner},
 };
 use twinfeed_telemetry::cause;
@@ -29,6 +29,7 @@ use super::{
     actor::{CoordinatorHandle, CoordinatorInput},
     changes::ViewDeltaEncoder,
     chunks::{self, ChunkAssembler},
+    clocks::{self, ClockMeter, ClockOffsets},
     wait_for_events,
 };
 use crate::{
@@ -53,11 +54,13 @@ pub struct PresenceServer {
     events: EventLog,
     spawner: Spawner,
     streams: AtomicU64,
+    /// The measured clocks of the nodes that have a stream.
+    clocks: watch::Sender<ClockOffsets>,
 }
 
 impl PresenceServer {
     pub fn new(raft: RaftHandle, coordinator: CoordinatorHandle, events: EventLog, spawner: Spawner) -> Self {
-        Self { raft, coordinator, events, spawner, streams: AtomicU64::new(0) }
+        Self { raft, coordinator, events, spawner, streams: AtomicU64::new(0), clocks: watch::Sender::default() }
     }
 }
 
@@ -80,6 +83,8 @@ impl PresenceService for PresenceServer {
             reports: request.into_inner(),
             assembler: ChunkAssembler::default(),
             from: None,
+            clock: ClockMeter::default(),
+            clocks: self.clocks.clone(),
         };
         let first = timeout(FIRST_REPORT_WITHIN, inbound.next())
             .await
@@ -89,7 +94,8 @@ impl PresenceService for PresenceServer {
         let node = first.report.node_id();
         let coordinator = self.coordinator.clone();
         let events = self.events.clone();
-        let session = PresenceSession { stream, coordinator, events, raft: self.raft.status() };
+        let clocks = self.clocks.clone();
+        let session = PresenceSession { stream, coordinator, events, raft: self.raft.status(), clocks };
         let through = first.through.clone();
         let known = session.receive_report(first, None).await?;
         let name = known.name.clone();
@@ -103,6 +109,7 @@ impl PresenceService for PresenceServer {
                     let _ = out.send(Err(status)).await;
                 }
             }
+            session.clocks.send_if_modified(|clocks| clocks.remove(&node).is_some());
             session.coordinator.send(CoordinatorInput::StreamEnded { stream, node }).await;
             Ok(())
         });
@@ -127,6 +134,8 @@ struct Inbound {
     assembler: ChunkAssembler,
     /// The node that opened the stream.
     from: Option<NodeId>,
+    clock: ClockMeter,
+    clocks: watch::Sender<ClockOffsets>,
 }
 
 impl Inbound {
@@ -146,6 +155,10 @@ impl Inbound {
                     );
                     return Err(Status::invalid_argument(text));
                 }
+                let now = Instant::now().into_std();
+                if let Some(ahead_ms) = presence.sent_at_ms.and_then(|at_ms| self.clock.add(at_ms, wall_ms(), now)) {
+                    self.clocks.send_if_modified(|clocks| clocks.insert(reported, ahead_ms) != Some(ahead_ms));
+                }
                 return Ok(Some(presence));
             }
         }
@@ -159,6 +172,7 @@ struct PresenceSession {
     coordinator: CoordinatorHandle,
     events: EventLog,
     raft: watch::Receiver<RaftStatus>,
+    clocks: watch::Sender<ClockOffsets>,
 }
 
 impl PresenceSession {
@@ -221,7 +235,9 @@ impl PresenceSession {
                 }
                 (skipped, sent_at) = (0, Instant::now());
                 let report_pause_ms = Some(self.coordinator.report_pause_ms);
-                let update = LeaderUpdate { view, through: self.events.through(), events, report_pause_ms };
+                let clocks_ahead_ms = clocks::if_different(&self.clocks.borrow());
+                let update =
+                    LeaderUpdate { view, through: self.events.through(), events, report_pause_ms, clocks_ahead_ms };
                 if !send(out, &update).await {
                     return;
                 }

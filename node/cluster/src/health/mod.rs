@@ -2,12 +2,14 @@
 //! placement all use it, so they cannot disagree. Pure.
 //!
 //! `snapshot` is what one node knows, `stream` decides whether a fault would lose data, `condition` adds the connector's
-//! state, and `members` describes the nodes. `messages` and `mismatch` put the results into words, and decide nothing.
+//! state, and `members` describes the nodes. `messages`, `mismatch` and `history` put the results into words, and decide
+//! nothing.
 
 mod condition;
 #[cfg(test)]
 pub(crate) mod condition_test;
 mod feed_findings;
+mod history;
 mod members;
 mod messages;
 mod mismatch;

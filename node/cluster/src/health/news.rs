@@ -43,19 +43,22 @@ fn decisive(report: &WriterReport) -> impl PartialEq + '_ {
         spilled_bytes,
         latency_p50_ms: _,
         latency_p99_ms: _,
-        tally: _,
+        tally,
     } = report;
     // Sent at 0.5 s, 1 s, 2 s, 4 s and so on; otherwise a long wait would be a change in every report.
     let lasting = |ms: u64| (ms / LASTING_MS_MIN).checked_ilog2();
     let reached = (kafka_reached_ms / REACHED_MS_MIN).checked_ilog2();
     // Pending records matter only once the subscription is disconnected.
     let holds = !subscription.connected && unacked_records + retained_frames > 0;
+    let history = tally.history();
+    let fill = history.fill.as_ref().map(|fill| fill.is_stuck);
     (
         (role, epoch, revision, standby, needs_epoch, failed, trouble),
         (connection(subscription), holds, *spilled_bytes > 0),
         stand_in.as_ref().map(|stand_in| (connection(&stand_in.subscription), stand_in.aligned, stand_in.covers)),
         (delivering, aligned, redundant, covered, kafka_connected, lasting(*stalled_ms), reached),
         (lines.idle, lasting(lines.own_behind_ms), lasting(lines.standby_behind_ms)),
+        (history.open_gaps, history.interrupted_since_ms.is_some(), fill, history.checkpoint_problem.is_some()),
     )
 }
 

@@ -1,6 +1,9 @@
 //! What one node knows about the cluster at one moment, and which nodes it can see.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use twinfeed_model::{
     connector::{Assignment, Connector},
@@ -19,6 +22,8 @@ pub struct ClusterSnapshot {
     pub raft: RaftPosition,
     /// The current leader's view, or else only this node's own report.
     pub(super) view: ClusterView,
+    /// How far the nodes' clocks are ahead of the leader's.
+    pub(super) clocks_ahead_ms: BTreeMap<NodeId, i64>,
 }
 
 /// This node's position in Raft.
@@ -46,12 +51,18 @@ impl ClusterSnapshot {
     /// Combines the sources. `view` is the last one received. Unless it comes from the current leader, it describes the
     /// past, and only the report that `own` returns is used.
     pub fn new(state: Arc<State>, raft: RaftPosition, view: ClusterView, own: impl FnOnce() -> NodeReport) -> Self {
-        let mut snapshot = Self { state, raft, view };
+        let mut snapshot = Self { state, raft, view, clocks_ahead_ms: BTreeMap::new() };
         if !snapshot.has_leader_view() {
             let me = NodeView { report: own().into(), up: true, last_contact_ms: 0 };
             snapshot.view = ClusterView { leader: NO_LEADER, nodes: [(snapshot.raft.node_id, me)].into() };
         }
         snapshot
+    }
+
+    /// Adds the leader's last comparison of the nodes' clocks.
+    #[doc(hidden)]
+    pub fn with_clocks(self, clocks_ahead_ms: BTreeMap<NodeId, i64>) -> Self {
+        if self.has_leader_view() { Self { clocks_ahead_ms, ..self } } else { self }
     }
 
     /// Whether the snapshot has the current leader's reports on all nodes, rather than only this node's own.

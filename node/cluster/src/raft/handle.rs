@@ -4,6 +4,7 @@
 //! safe. Safety never depends on [`RaftHandle::shutdown`]: killing a node is as safe as stopping it.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -55,6 +56,8 @@ pub struct RaftHandle {
     status: watch::Receiver<RaftStatus>,
     log_index_at_start: u64,
     closed: Arc<Mutex<Option<Closed>>>,
+    /// See [`Self::clocks_ahead_ms`].
+    pub(crate) clocks_ahead_ms: watch::Sender<BTreeMap<NodeId, i64>>,
 }
 
 /// The parts that `start` returns to the composition root.
@@ -108,9 +111,21 @@ impl RaftHandle {
         let member = Arc::new(member);
         let (status_sender, status) = watch::channel(RaftStatus::of(&member));
         let closed = Arc::new(Mutex::new(Some(stores.closed)));
-        let handle = Self { member: member.clone(), status, log_index_at_start, closed };
+        let handle = Self {
+            member: member.clone(),
+            status,
+            log_index_at_start,
+            closed,
+            clocks_ahead_ms: watch::Sender::default(),
+        };
         let driver = Driver::new(member.clone(), handle.clone(), status_sender);
         Ok(Started { handle, routes: service::routes(member), driver })
+    }
+
+    /// Returns how far each member's clock is ahead of the leader's, as the leader has last said. It is empty while they agree.
+    #[doc(hidden)]
+    pub fn clocks_ahead_ms(&self) -> BTreeMap<NodeId, i64> {
+        self.clocks_ahead_ms.borrow().clone()
     }
 
     /// Proposes a command and returns its outcome. An empty `request_id` and an `request_digest` of 0 are filled in. A command that

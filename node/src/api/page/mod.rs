@@ -37,7 +37,7 @@ use super::{
     browser::{self, denial_status},
     guard::{CallOutcome, Guard},
 };
-use crate::admin::{Admin, Caller, Error, EventQuery, MOVE_WAIT, find_connector};
+use crate::admin::{Admin, Caller, CoverageWindow, Error, EventQuery, MOVE_WAIT, find_connector};
 
 /// The page's path prefix. It collides with no path of the Kafka Connect API.
 const ROOT: &str = "/ui";
@@ -194,8 +194,10 @@ impl StatusPage {
             }
             PageResource::Coverage(name) => {
                 let CoverageQuery { seconds } = query(request)?;
-                let periods = self.admin.coverage(caller, &name, seconds.map(Duration::from_secs), deadline).await?;
-                ok(&json!({"periods": periods.iter().map(TimelinePeriod::of).collect::<Vec<_>>()}))
+                let window = CoverageWindow::Last(seconds.map(Duration::from_secs));
+                let (_, coverage) = self.admin.coverage(caller, &name, window, deadline).await?;
+                let periods: Vec<_> = coverage.rows.into_iter().map(TimelinePeriod::of).collect();
+                ok(&json!({"periods": periods, "checkpoint_problem": coverage.checkpoint_problem}))
             }
             PageResource::Events => {
                 let EventsQuery { connector, search } = query(request)?;

@@ -71,6 +71,8 @@ pub(super) struct Stream {
     is_waiting: bool,
     message: String,
     note: String,
+    /// Notes on open gaps, fills, checkpoints and clocks.
+    history: Vec<String>,
     topic: String,
     owner: String,
     standby: String,
@@ -233,6 +235,7 @@ impl Stream {
             is_waiting: condition.is_waiting(),
             message: condition.message(),
             note: condition.note(),
+            history: condition.history_notes(),
             topic: condition.topic(),
             owner,
             standby,
