@@ -6,7 +6,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 use crate::{connection::Connection, output::Output};
 
 /// Concurrent calls. They share the rounds of Raft, and the nodes start new connectors together.
-const CALLS_MAX: usize = 32;
+pub(crate) const CALLS_MAX: usize = 32;
 
 /// Splits items into groups for [`call_all`]. A few are handled one by one, in order. So is the first of many, so that the
 /// others reuse its connection.

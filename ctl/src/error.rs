@@ -63,6 +63,8 @@ pub(crate) enum Error {
 pub(crate) struct Refusal {
     pub(crate) code: Code,
     pub(crate) what: String,
+    /// The stable word for the cause, such as `NO_FEED`; empty unless a node has answered.
+    pub(crate) reason: String,
     /// Field violations: (configuration key or request field, description).
     pub(crate) fields: Vec<(String, String)>,
     /// The resource that was not found or already exists: (type, name).
@@ -101,6 +103,7 @@ impl Refusal {
         Self {
             code: status.code(),
             what,
+            reason: details.error_info().map(|info| info.reason.clone()).unwrap_or_default(),
             fields: fields.iter().map(|field| (field.field.clone(), field.description.clone())).collect(),
             resource: details.resource_info().map(|info| (info.resource_type.clone(), info.resource_name.clone())),
             hints,
@@ -181,6 +184,11 @@ impl Error {
             | Self::Interrupted
             | Self::Output(_) => None,
         }
+    }
+
+    /// Returns true if a node has refused the call for this reason.
+    pub(crate) fn has_reason(&self, reason: &str) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.reason == reason)
     }
 
     /// Returns true if the error is transient, so that a retry may succeed.

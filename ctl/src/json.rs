@@ -7,8 +7,8 @@ use prost_types::Timestamp;
 use serde_json::{Value, json};
 use twinfeed_proto::admin::{
     CompareConnectorResponse, ComparedLine, Connector, ConnectorStatus, CoveragePeriod, Event,
-    FailoverConnectorResponse, GetStatusResponse, Member, RecordPosition, SamplePair, Subscription, Task, Token,
-    UpgradeClusterResponse, WhoAmIResponse,
+    FailoverConnectorResponse, FillProgress, GetCoverageResponse, GetStatusResponse, Member, RecordPosition,
+    SamplePair, StreamHistory, Subscription, Task, Token, UpgradeClusterResponse, WhoAmIResponse,
 };
 
 use crate::text::rfc3339;
@@ -85,7 +85,33 @@ fn status(s: &ConnectorStatus) -> Value {
         "faultsCovered": s.faults_covered,
         "tasks": s.tasks.iter().map(task).collect::<Vec<_>>(),
         "lag": s.lag.map(|lag| lag.to_string()),
-    "waiting": s.waiting,
+        "waiting": s.waiting,
+        "history": s.history.as_ref().map(history),
+    })
+}
+
+fn history(h: &StreamHistory) -> Value {
+    let fill = |f: &FillProgress| {
+        json!({
+            "startTime": moment(f.start_time.as_ref()),
+            "endTime": moment(f.end_time.as_ref()),
+            "manual": f.manual,
+            "symbolsDone": f.symbols_done.to_string(),
+            "symbols": f.symbols.to_string(),
+            "written": f.written.to_string(),
+            "stuck": f.stuck,
+            "reason": f.reason,
+        })
+    };
+    json!({
+        "openGaps": h.open_gaps.to_string(),
+        "fillableGaps": h.fillable_gaps.to_string(),
+        "oldestGapTime": moment(h.oldest_gap_time.as_ref()),
+        "interruptedSince": moment(h.interrupted_since.as_ref()),
+        "fill": h.fill.as_ref().map(fill),
+        "checkpointProblem": h.checkpoint_problem,
+        "clockAheadMs": h.clock_ahead_ms.to_string(),
+        "notes": h.notes,
     })
 }
 
@@ -215,8 +241,7 @@ pub(crate) fn failover(f: &FailoverConnectorResponse) -> Value {
     })
 }
 
-/// Returns the periods of a stream, and how many of them are open gaps.
-pub(crate) fn coverage(name: &str, periods: &[CoveragePeriod], open_gaps: usize) -> Value {
+pub(crate) fn coverage(name: &str, c: &GetCoverageResponse) -> Value {
     let position =
         |p: &RecordPosition| json!({ "topic": p.topic, "partition": p.partition, "offset": p.offset.to_string() });
     let period = |p: &CoveragePeriod| {
@@ -226,9 +251,24 @@ pub(crate) fn coverage(name: &str, periods: &[CoveragePeriod], open_gaps: usize)
             "endTime": moment(p.end_time.as_ref()),
             "cause": p.cause,
             "positions": p.positions.iter().map(position).collect::<Vec<_>>(),
+            "ongoing": p.ongoing,
+            "symbols": p.symbols,
+            "covers": p.covers,
+            "hasBooks": p.has_books,
+            "booksValidTime": moment(p.books_valid_time.as_ref()),
+            "problem": p.problem,
+            "written": p.written.to_string(),
+            "expired": p.expired,
+            "unknownReason": p.unknown_reason,
         })
     };
-    json!({ "name": name, "openGaps": open_gaps, "periods": periods.iter().map(period).collect::<Vec<_>>() })
+    json!({
+        "name": name,
+        "periods": c.periods.iter().map(period).collect::<Vec<_>>(),
+        "startTime": moment(c.start_time.as_ref()),
+        "endTime": moment(c.end_time.as_ref()),
+        "checkpointProblem": c.checkpoint_problem,
+    })
 }
 
 fn moment(moment: Option<&Timestamp>) -> Value {

@@ -22,6 +22,7 @@ mod json;
 mod market;
 mod nodes;
 mod output;
+mod period;
 mod text;
 
 use std::process::ExitCode;

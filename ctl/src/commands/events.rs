@@ -3,10 +3,10 @@
 
 use std::{
     collections::{HashSet, VecDeque},
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
-use clap::Args;
+use clap::{Args, builder::ArgPredicate};
 use serde_json::{Value, json};
 use twinfeed_proto::admin::{
     Event, StreamEventsRequest, StreamEventsResponse, cluster_service_client::ClusterServiceClient,
@@ -20,6 +20,7 @@ use crate::{
         Column::{self, Left, Right},
         Format, Item, Output,
     },
+    period,
     text::{or_dash, printable, rfc3339},
 };
 
@@ -34,6 +35,7 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   wsctl events --last 20
   wsctl events -f --connector trades   # until Ctrl-C
+  wsctl events --since 2h
   wsctl events --audit
   wsctl events -o jsonl";
 
@@ -45,13 +47,26 @@ pub(crate) struct Arguments {
     follow: bool,
     /// Number of past events to print first
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(i32).range(0..=1000))]
+    #[arg(default_value_if("since", ArgPredicate::IsPresent, "1000"))]
     last: i32,
+    /// Show only events from this time on: a time with its zone, such as 2026-01-05T14:00:00Z, or a duration before now,
+    /// such as 90m. It raises the default of --last to 1000
+    #[arg(long, value_name = "TIME", value_parser = period::time)]
+    since: Option<SystemTime>,
     /// Show only the events of this connector
     #[arg(long, value_name = "NAME")]
     connector: Option<String>,
     /// Show only audit events: changes and denied requests
     #[arg(long)]
     audit: bool,
+}
+
+impl Arguments {
+    /// Returns false for an event from before `--since`.
+    fn is_recent(&self, event: &Event) -> bool {
+        let time = event.time.and_then(|time| SystemTime::try_from(time).ok());
+        self.since.zip(time).is_none_or(|(since, time)| time >= since)
+    }
 }
 
 pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> Result<(), Error> {
@@ -63,7 +78,12 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     };
     if !arguments.follow {
         let events = past(invocation, request).await?;
-        return Ok(invocation.output.list(COLUMNS, &events.iter().map(item).collect::<Vec<_>>())?);
+        let items: Vec<Item> = events.iter().filter(|event| arguments.is_recent(event)).map(item).collect();
+        if arguments.since.is_some() && usize::try_from(arguments.last) == Ok(items.len()) {
+            let warning = format!("warning: only the last {} events are shown; the period may have more", items.len());
+            invocation.output.progress(&warning);
+        }
+        return Ok(invocation.output.list(COLUMNS, &items)?);
     }
     let mut printed = Printed::default();
     loop {
@@ -75,7 +95,11 @@ pub(crate) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
             Ok(mut stream) => {
                 // A broken stream is treated like a closed one: both are resumed.
                 while let Ok(Some(response)) = stream.message().await {
-                    let Some(event) = response.event.filter(|event| printed.is_new(event)) else { continue };
+                    let Some(event) =
+                        response.event.filter(|event| printed.is_new(event) && arguments.is_recent(event))
+                    else {
+                        continue;
+                    };
                     print(invocation.output, &event)?;
                 }
             }

@@ -1,12 +1,12 @@
 //! `wsctl status`: a one-screen summary of the cluster, with its health as the exit code.
 
-use std::time::SystemTime;
+use std::{collections::BTreeMap, time::SystemTime};
 
 use twinfeed_proto::admin::{
     Connector, ConnectorState, GetStatusRequest, GetStatusResponse, cluster_service_client::ClusterServiceClient,
 };
 
-use super::connector::{COLUMNS, columns, item};
+use super::connector::{COLUMNS, columns, described, item};
 use crate::{
     error::{EXIT_OK, Error},
     invocation::Invocation,
@@ -29,7 +29,13 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<u8, Error> {
     match output.format {
         Format::Table | Format::Wide => {
             let table = output.table(&columns(&status.connectors), &items);
-            output.text(&format!("{}{table}{}{}", head(&status), tail(&status), notes(&status)))?
+            output.text(&format!(
+                "{}{table}{}{}{}",
+                head(&status),
+                tail(&status),
+                notes(&status),
+                history_notes(&status)
+            ))?
         }
         Format::Json | Format::Yaml => output.document(&json::cluster(&status))?,
         Format::Jsonl => output.text(&format!("{}\n", json::cluster(&status)))?,
@@ -91,6 +97,26 @@ fn notes(status: &GetStatusResponse) -> String {
         }
     }
     lines
+}
+
+/// Lists the notes on gaps, fills, checkpoints and clocks. One that many streams share, such as a missing ACL, is listed once.
+fn history_notes(status: &GetStatusResponse) -> String {
+    let mut order = Vec::new();
+    let mut concerned: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for connector in &status.connectors {
+        for note in connector.status.iter().flat_map(|status| &status.history).flat_map(|history| &history.notes) {
+            let names = concerned.entry(note).or_default();
+            if names.is_empty() {
+                order.push(note.as_str());
+            }
+            names.push(connector.name.clone());
+        }
+    }
+    let line = |note: &str| match concerned[note].as_slice() {
+        [only] => format!("note: connector/{only}: {note}"),
+        many => format!("note: {}: {note}", described(many)),
+    };
+    order.into_iter().map(|note| printable(&line(note)) + "\n").collect()
 }
 
 /// Returns true if the node has never seen an election: it is still forming or joining its cluster.

@@ -8,6 +8,7 @@ use std::{
     process::{Command, Output},
     sync::{Arc, Mutex, MutexGuard},
     thread::JoinHandle,
+    time::Duration,
 };
 
 use prost_types::Timestamp;
@@ -39,7 +40,15 @@ pub(crate) struct FakeState {
     pub(crate) updated: Option<UpdateConnectorRequest>,
     /// The canned comparison. A quarter of its messages are reported as unmatched on the standby's subscription.
     pub(crate) compared: CompareConnectorResponse,
-    pub(crate) coverage: Vec<CoveragePeriod>,
+    /// The periods by connector.
+    pub(crate) coverage: BTreeMap<String, Vec<CoveragePeriod>>,
+    /// The connectors whose coverage is refused.
+    pub(crate) coverage_refusals: BTreeMap<String, Status>,
+    /// The fake ignores the bounds of a request for coverage, as release 0.2.0 does.
+    pub(crate) ignores_bounds: bool,
+    /// The last request for coverage, and its `grpc-timeout`.
+    pub(crate) covered: Option<(GetCoverageRequest, String)>,
+    pub(crate) backfill_takes: Duration,
 }
 
 /// A running fake cluster; stops when dropped.
@@ -497,10 +506,21 @@ impl ClusterService for Fake {
 #[tonic::async_trait]
 impl CoverageService for Fake {
     async fn get_coverage(&self, request: Request<GetCoverageRequest>) -> Answer<GetCoverageResponse> {
-        let GetCoverageRequest { name, last_seconds } = request.into_inner();
-        self.show("coverage", &name, &last_seconds.to_string())?;
-        let periods = self.facts.lock().expect("no test panics while holding it").coverage.clone();
-        answer(GetCoverageResponse { periods })
+        let timeout = request.metadata().get("grpc-timeout").and_then(|value| value.to_str().ok()).map(str::to_owned);
+        let request = request.into_inner();
+        self.show("coverage", &request.name, &request.last_seconds.to_string())?;
+        let mut facts = self.facts.lock().expect("no test panics while holding it");
+        if let Some(refusal) = facts.coverage_refusals.get(&request.name) {
+            return Err(refusal.clone());
+        }
+        let periods = facts.coverage.get(&request.name).cloned().unwrap_or_default();
+        // The canned periods end now.
+        let now = periods.last().and_then(|period| period.end_time);
+        let end_time = request.end_time.into_iter().chain(now).min_by_key(|time| time.seconds);
+        let start_time = request.start_time.or_else(|| periods.first()?.start_time);
+        let [start_time, end_time] = [start_time, end_time].map(|time| time.filter(|_| !facts.ignores_bounds));
+        facts.covered = Some((request, timeout.unwrap_or_default()));
+        answer(GetCoverageResponse { periods, start_time, end_time, ..GetCoverageResponse::default() })
     }
 
     async fn backfill_connector(
@@ -510,6 +530,8 @@ impl CoverageService for Fake {
         let BackfillConnectorRequest { name, start_time, end_time } = request.into_inner();
         let [from, to] = [start_time, end_time].map(|time| time.unwrap_or_default().seconds);
         self.show("backfill", &name, &format!("{from} {to}"))?;
+        let takes = self.facts.lock().expect("no test panics while holding it").backfill_takes;
+        tokio::time::sleep(takes).await;
         answer(BackfillConnectorResponse { fetched: 3, written: 0 })
     }
 }

@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::Value;
 use tonic::{Code, Status};
-use twinfeed_proto::admin::{ConnectorState, CoveragePeriod, Event, RecordPosition, coverage_period::State};
+use twinfeed_proto::admin::{ConnectorState, Event};
 
 use crate::cluster::{Cluster, refusal, running, wsctl, wsctl_with};
 
@@ -24,40 +24,6 @@ fn a_tap_shows_messages_with_the_nodes_that_read_them() {
     let json: Value = serde_json::from_str(&json).expect("one line");
     assert_eq!((&json["text"], &json["nodes"][0]), (&"{\"n\":1}".into(), &"n2".into()));
     assert_eq!(cluster.wsctl(&["connector", "tap", "nobody"]).code, 3);
-}
-
-#[test]
-fn coverage_lists_the_periods_and_fails_only_while_a_gap_is_open() {
-    let cluster = Cluster::start();
-    cluster.add(running("btc"));
-    let time = |seconds: i64| Some(prost_types::Timestamp { seconds: 1_700_000_000 + seconds, nanos: 0 });
-    let period = |state: State, from, to| CoveragePeriod {
-        state: state.into(),
-        start_time: time(from),
-        end_time: time(to),
-        ..CoveragePeriod::default()
-    };
-    let positions = vec![RecordPosition { topic: "t".to_owned(), partition: 2, offset: 70 }];
-    let gap = CoveragePeriod { cause: "missing_numbers".to_owned(), positions, ..period(State::Gap, 90, 93) };
-    cluster.facts().coverage = vec![period(State::Complete, 0, 90), gap, period(State::Unknown, 93, 100)];
-
-    let open = cluster.wsctl(&["connector", "coverage", "btc", "--since", "90m"]);
-    let table = "\
-FROM                      TO                        LENGTH  STATE     CAUSE            OFFSETS
-2023-11-14T22:13:20.000Z  2023-11-14T22:14:50.000Z   1m30s  complete  -                -
-2023-11-14T22:14:50.000Z  2023-11-14T22:14:53.000Z      3s  gap       missing_numbers  t/2@70
-2023-11-14T22:14:53.000Z  2023-11-14T22:15:00.000Z      7s  unknown   -                -
-";
-    assert_eq!((open.code, open.stdout.as_str()), (1, table));
-    assert_eq!(cluster.facts().calls.last(), Some(&("coverage".to_owned(), "5400".to_owned())));
-
-    cluster.facts().coverage[1].set_state(State::Filled);
-    let filled = cluster.wsctl(&["connector", "coverage", "btc", "-o", "json"]);
-    let json: Value = serde_json::from_str(&filled.stdout).expect("JSON");
-    assert_eq!((filled.code, &json["openGaps"], &json["periods"][1]["state"]), (0, &0.into(), &"STATE_FILLED".into()));
-    assert_eq!(json["periods"][1]["positions"][0]["offset"], "70");
-    assert_eq!(cluster.wsctl(&["connector", "coverage", "nobody"]).code, 3);
-    assert_eq!(cluster.wsctl(&["connector", "coverage", "btc", "--since", "0s"]).code, 2);
 }
 
 #[test]

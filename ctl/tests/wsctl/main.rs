@@ -3,6 +3,7 @@
 mod cluster;
 mod commands;
 mod contexts;
+mod coverage;
 mod escaping;
 mod failures;
 mod files;

@@ -1,69 +1,90 @@
 //! `wsctl connector backfill`: asks a connector's owner to fetch a period from the feed's archive.
 
-use std::time::{Duration, SystemTime};
-
-use clap::Args;
-use serde_json::json;
-use twinfeed_proto::admin::{
-    BackfillConnectorRequest, BackfillConnectorResponse, coverage_service_client::CoverageServiceClient,
+use std::{
+    convert::Infallible,
+    io::{self, IsTerminal as _},
+    ops::Range,
+    time::{Duration, SystemTime},
 };
 
-use super::fetch;
-use crate::{completion, error::Error, invocation::Invocation, nodes, output::Item, text::count};
+use clap::Args;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use serde_json::json;
+use twinfeed_proto::admin::{
+    BackfillConnectorRequest, BackfillConnectorResponse, GetConnectorRequest,
+    connector_service_client::ConnectorServiceClient, coverage_service_client::CoverageServiceClient,
+};
+
+use super::{
+    fetch,
+    selection::{ConnectorSelection, Done, each},
+};
+use crate::{
+    connection::{Call, Connection},
+    error::Error,
+    invocation::Invocation,
+    nodes,
+    output::{Format, Item},
+    period,
+    text::{count, printable},
+};
 
 /// The longest time for which a node waits for a backfill.
 const DEADLINE: Duration = Duration::from_secs(600);
+const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
   wsctl connector backfill trades --from 2h --to 1h || true   # it fails if the connector has no archive
-  wsctl connector backfill trades --from 2026-01-05T14:00:00Z --to 2026-01-05T15:00:00Z || true";
+  wsctl connector backfill 'tra*' --from 2026-01-05T14:00:00Z --to 2026-01-05T15:00:00Z || true";
 
 /// Arguments of `connector backfill`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Name of the connector
-    #[arg(add = completion::connectors())]
-    name: String,
+    #[command(flatten)]
+    chosen: ConnectorSelection,
     /// Start of the period: a time with its zone, such as 2026-01-05T14:00:00Z, or a duration before now, such as 90m
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = period::time)]
     from: SystemTime,
     /// End of the period, in the same forms. Default: now
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = period::time)]
     to: Option<SystemTime>,
 }
 
-fn time(text: &str) -> Result<SystemTime, String> {
-    let time = match (text.parse::<jiff::Timestamp>(), humantime::parse_duration(text)) {
-        (Ok(timestamp), _) => Some(timestamp.into()),
-        (_, Ok(ago)) => SystemTime::now().checked_sub(ago),
-        _ => {
-            return Err(
-                "expected a time with its zone, such as 2026-01-05T14:00:00Z, or a duration, such as 90m".into()
-            );
+pub(super) async fn run(invocation: &mut Invocation, Arguments { chosen, from, to }: &Arguments) -> Result<(), Error> {
+    let period = period::between(*from, *to)?;
+    let names = chosen.find(invocation).await?;
+    each(invocation, &names, async |invocation, name| {
+        let (mut item, text) = backfill(invocation, name, &period).await?;
+        if !chosen.is_one_name() {
+            item.json["name"] = json!(name);
         }
-    };
-    time.filter(|time| *time >= SystemTime::UNIX_EPOCH).ok_or_else(|| "the time must not be before 1970".to_owned())
+        Ok((item, text))
+    })
+    .await
 }
 
-pub(super) async fn run(invocation: &mut Invocation, Arguments { name, from, to }: &Arguments) -> Result<(), Error> {
-    let to = to.unwrap_or_else(SystemTime::now);
-    if *from >= to {
-        return Err(Error::usage(
-            "the period does not begin before its end",
-            "make --from earlier than --to, or than now",
-        ));
-    }
+async fn backfill(invocation: &mut Invocation, name: &str, period: &Range<SystemTime>) -> Result<Done, Error> {
     let call = invocation.read();
     let owner = fetch(invocation, call, name).await?.status.unwrap_or_default().owner;
     // Only the owner can backfill. If there is none, any node can say why.
     let reached = if owner.is_empty() { None } else { nodes::reach(invocation, &[owner]).await?.pop() };
     let mut connection = reached.map_or_else(|| invocation.connection.clone(), |(_, connection)| connection);
-    let request =
-        BackfillConnectorRequest { name: name.clone(), start_time: Some((*from).into()), end_time: Some(to.into()) };
+    let request = BackfillConnectorRequest {
+        name: name.to_owned(),
+        start_time: Some(period.start.into()),
+        end_time: Some(period.end.into()),
+    };
     let send = async |channel, request| CoverageServiceClient::new(channel).backfill_connector(request).await;
     invocation.output.progress(&format!("Waiting for the backfill of {name} ..."));
-    let answer = connection.call(invocation.repeatable_within(DEADLINE), request, send).await;
+    let output = invocation.output;
+    let shows_bar =
+        matches!(output.format, Format::Table | Format::Wide) && !output.quiet && io::stderr().is_terminal();
+    let progress = show_progress(connection.clone(), invocation.read(), name);
+    let answer = tokio::select! {
+        answer = connection.call(invocation.repeatable_within(DEADLINE), request, send) => answer,
+        never = progress, if shows_bar => match never {},
+    };
     let BackfillConnectorResponse { fetched, written } = answer.map_err(|error| match error.outcome_unknown() {
         true => error
             .hint("the backfill may continue; see wsctl events, or repeat this command, which writes nothing twice"),
@@ -72,5 +93,27 @@ pub(super) async fn run(invocation: &mut Invocation, Arguments { name, from, to 
     let json = json!({ "fetched": fetched.to_string(), "written": written.to_string() });
     let text =
         format!("connector/{name} backfilled: {} messages fetched, {} written\n", count(fetched), count(written));
-    Ok(invocation.output.one(&Item { name: format!("connector/{name}"), json, cells: Vec::new() }, &text)?)
+    Ok((Item { name: format!("connector/{name}"), json, cells: Vec::new() }, text))
+}
+
+/// Draws a bar on stderr from the connector's status, until it is dropped.
+async fn show_progress(mut connection: Connection, call: Call, name: &str) -> Infallible {
+    let style = ProgressStyle::with_template("{elapsed:>4} [{bar:30}] {wide_msg}").expect("a valid template");
+    let bar = ProgressBar::new(1).with_style(style.progress_chars("=> ")).with_finish(ProgressFinish::AndClear);
+    let send = async |channel, request| ConnectorServiceClient::new(channel).get_connector(request).await;
+    loop {
+        let answer = connection.call(call.clone(), GetConnectorRequest { name: name.to_owned() }, &send).await;
+        // The backfill does not depend on this call, and reports its own errors.
+        let fill = answer.ok().and_then(|answer| answer.connector?.status?.history?.fill);
+        if let Some(fill) = fill.filter(|fill| fill.manual) {
+            bar.set_length(fill.symbols.max(1));
+            bar.set_position(fill.symbols_done);
+            let symbols = (fill.symbols > 1).then(|| format!("{}/{} symbols", fill.symbols_done, fill.symbols));
+            let parts = [symbols.unwrap_or_default(), format!("{} written", count(fill.written)), fill.reason];
+            let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+            bar.set_message(printable(&parts.join(", ")));
+        }
+        bar.tick();
+        tokio::time::sleep(PROGRESS_EVERY).await;
+    }
 }

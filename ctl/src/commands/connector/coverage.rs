@@ -1,97 +1,184 @@
-//! `wsctl connector coverage`: the complete periods and the gaps of a stream, as its records state them.
+//! `wsctl connector coverage`: the complete periods and the gaps of streams, as their checkpoints and records state them.
 
-use std::time::Duration;
+mod summary;
+mod table;
+
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use prost_types::Timestamp;
-use serde_json::Value;
+use serde_json::json;
+use tonic::Status;
 use twinfeed_proto::admin::{
-    CoveragePeriod, GetCoverageRequest, RecordPosition, coverage_period::State,
-    coverage_service_client::CoverageServiceClient,
+    GetCoverageRequest, GetCoverageResponse, coverage_period::State, coverage_service_client::CoverageServiceClient,
 };
 
+use self::summary::{Summary, WindowKind};
+use super::{described, selection::ConnectorSelection};
 use crate::{
-    completion,
+    bulk,
+    connection::{Call, Connection},
     error::{EXIT_FAILURE, EXIT_OK, Error},
     invocation::Invocation,
     json,
-    output::{
-        Column::{self, Left, Right},
-        Format, Item,
-    },
-    text::{age, or_dash, rfc3339},
+    output::{Format, Item, Output},
+    period::{self, DAY},
 };
 
-const COLUMNS: &[Column] = &[Left("FROM"), Left("TO"), Right("LENGTH"), Left("STATE"), Left("CAUSE"), Left("OFFSETS")];
-/// Number of partitions that a row names, unless the table is wide.
-const POSITIONS_SHOWN_MAX: usize = 3;
+/// Response size limit. A gap has an offset for each partition.
+const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
   wsctl connector coverage trades --since 24h || true   # it fails if a gap is open
-  wsctl connector coverage trades --since 10m -o json || true";
+  wsctl connector coverage trades --since 10m -o json || true
+  wsctl connector coverage 'tra*' --from 2h --to 1h || true
+  wsctl connector coverage trades --date 2026-01-05 --strict || true   # it also fails if a period is unknown";
 
 /// Arguments of `connector coverage`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Name of the connector
-    #[arg(add = completion::connectors())]
-    name: String,
+    #[command(flatten)]
+    chosen: ConnectorSelection,
     /// Length of the period, which ends now, such as 90m or 7d
-    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = period)]
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = period::length)]
     since: Duration,
+    /// Start of the period: a time with its zone, such as 2026-01-05T14:00:00Z, or a duration before now, such as 90m
+    #[arg(long, value_name = "TIME", value_parser = period::time, conflicts_with = "since")]
+    from: Option<SystemTime>,
+    /// End of the period, in the same forms. Default: now
+    #[arg(long, value_name = "TIME", value_parser = period::time, requires = "from", conflicts_with = "since")]
+    to: Option<SystemTime>,
+    /// One day in UTC, such as 2026-01-05
+    #[arg(long, value_name = "DATE", value_parser = period::day, conflicts_with_all = ["since", "from", "to"])]
+    date: Option<SystemTime>,
+    /// Also fail if a period is unknown or none is complete. Excepted are the last 2 minutes of a period that ends now,
+    /// and the time before the stream's start in the default period
+    #[arg(long)]
+    strict: bool,
 }
 
-fn period(text: &str) -> Result<Duration, String> {
-    let period = humantime::parse_duration(text).map_err(|error| error.to_string())?;
-    if period < Duration::from_secs(1) { Err("the period must be at least 1s".to_owned()) } else { Ok(period) }
+impl Arguments {
+    /// Returns the request without a connector's name.
+    fn request(&self) -> Result<(GetCoverageRequest, WindowKind), Error> {
+        let Some(from) = self.date.or(self.from) else {
+            let last_seconds = self.since.as_secs().saturating_add(u64::from(self.since.subsec_nanos() > 0));
+            let kind = if self.since == DAY { WindowKind::Default } else { WindowKind::UntilNow };
+            return Ok((GetCoverageRequest { last_seconds, ..GetCoverageRequest::default() }, kind));
+        };
+        if from >= SystemTime::now() {
+            return Err(Error::usage("the period begins in the future", "give an earlier --from or --date"));
+        }
+        let to = self.date.map(|start| start + DAY).or(self.to);
+        period::between(from, to)?;
+        let end_time = to.map(Into::into);
+        let request = GetCoverageRequest { start_time: Some(from.into()), end_time, ..GetCoverageRequest::default() };
+        Ok((request, end_time.map_or(WindowKind::UntilNow, WindowKind::Until)))
+    }
 }
 
-/// Returns 1 if the period has a gap that has not been filled, and 0 otherwise.
+/// The coverage of one stream.
+struct Stream {
+    name: String,
+    coverage: GetCoverageResponse,
+    summary: Summary,
+    /// Why it fails `--strict`, if that is given.
+    strict_failure: Option<String>,
+}
+
+impl Stream {
+    fn has_passed(&self) -> bool {
+        self.summary.open_gaps == 0 && self.strict_failure.is_none()
+    }
+
+    fn item(&self) -> Item {
+        let mut json = json::coverage(&self.name, &self.coverage);
+        json["openGaps"] = json!(self.summary.open_gaps);
+        json["summary"] = self.summary.json();
+        json["passed"] = json!(self.has_passed());
+        Item { name: format!("connector/{}", self.name), json, cells: Vec::new() }
+    }
+}
+
+/// Returns 1 if a stream has a gap that has not been filled or fails `--strict`, and 0 otherwise. If a stream cannot be
+/// read, the others are printed before the error is returned.
 pub(super) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> Result<u8, Error> {
-    let Arguments { name, since } = arguments;
-    let call = invocation.read_within(invocation.wait_timeout());
-    let last_seconds = since.as_secs().saturating_add(u64::from(since.subsec_nanos() > 0));
-    let request = GetCoverageRequest { name: name.clone(), last_seconds };
-    let send = async |channel, request| CoverageServiceClient::new(channel).get_coverage(request).await;
-    let periods = invocation.connection.call(call, request, send).await?.periods;
-    let open_gaps = periods.iter().filter(|period| period.state() == State::Gap).count();
-    let positions_max = if invocation.output.format == Format::Wide { usize::MAX } else { POSITIONS_SHOWN_MAX };
-    let rows: Vec<Item> = periods.iter().map(|period| row(period, positions_max)).collect();
-    let json = json::coverage(name, &periods, open_gaps);
-    let table = invocation.output.table(COLUMNS, &rows);
-    invocation.output.one(&Item { name: format!("connector/{name}"), json, cells: Vec::new() }, &table)?;
-    if periods.iter().all(|period| period.state() == State::Unknown) {
-        invocation.output.progress(
-            "no record says anything about this period: the stream was idle or stopped, or the cluster version is below 3",
-        );
+    let (request, window) = arguments.request()?;
+    let names = arguments.chosen.find(invocation).await?;
+    let call = invocation.repeatable();
+    let read = async |connection: &mut Connection, name: &String| {
+        fetch(connection, call.clone(), GetCoverageRequest { name: name.clone(), ..request.clone() }).await
+    };
+    let (mut streams, mut unread, mut first_error) = (Vec::new(), Vec::new(), None);
+    for group in names.chunks(bulk::CALLS_MAX) {
+        for (name, answer) in bulk::call_all(&mut invocation.connection, group, &read).await {
+            match answer {
+                Ok(coverage) => {
+                    let summary = Summary::of(&coverage);
+                    let strict_failure = summary::strict_failure(&coverage, window).filter(|_| arguments.strict);
+                    streams.push(Stream { name: name.clone(), coverage, summary, strict_failure });
+                }
+                Err(error) if error.has_reason("NO_FEED") && !arguments.chosen.is_named(name) => {
+                    invocation.output.progress(&format!("connector/{name} is skipped: it reads no WebSocket feed"));
+                }
+                Err(error) => {
+                    unread.push(name.clone());
+                    first_error.get_or_insert(error);
+                }
+            }
+        }
     }
-    Ok(if open_gaps == 0 { EXIT_OK } else { EXIT_FAILURE })
+    let is_one = arguments.chosen.is_one_name();
+    if !streams.is_empty() {
+        print(invocation.output, &streams, unread.len(), is_one)?;
+    }
+    match first_error {
+        Some(error) if is_one => Err(error),
+        Some(error) => Err(error.hint(format!("the coverage of {} could not be read", described(&unread)))),
+        None if streams.is_empty() => Err(Status::not_found("no matching connector reads a WebSocket feed").into()),
+        None => Ok(if streams.iter().all(Stream::has_passed) { EXIT_OK } else { EXIT_FAILURE }),
+    }
 }
 
-fn row(period: &CoveragePeriod, positions_max: usize) -> Item {
-    let from = period.start_time.unwrap_or_default();
-    let to = period.end_time.unwrap_or_default();
-    let state = period.state().as_str_name().trim_start_matches("STATE_").to_lowercase();
-    let offsets = positions(&period.positions, positions_max);
-    let cells =
-        vec![rfc3339(&from), rfc3339(&to), length(&from, &to), state, or_dash(&period.cause), or_dash(&offsets)];
-    Item { name: String::new(), json: Value::Null, cells }
+async fn fetch(
+    connection: &mut Connection,
+    call: Call,
+    request: GetCoverageRequest,
+) -> Result<GetCoverageResponse, Error> {
+    let has_bounds = request.start_time.is_some();
+    let send = async |channel, request| {
+        CoverageServiceClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX).get_coverage(request).await
+    };
+    let coverage = connection.call(call, request, send).await?;
+    // An older node has answered for the last 24 hours instead.
+    if has_bounds && coverage.start_time.is_none() {
+        let error = Error::from(Status::failed_precondition("the node is too old for --from, --to and --date"));
+        return Err(error.hint("use --since, or upgrade the node"));
+    }
+    Ok(coverage)
 }
 
-fn length(from: &Timestamp, to: &Timestamp) -> String {
-    let millis = |moment: &Timestamp| i128::from(moment.seconds) * 1_000 + i128::from(moment.nanos / 1_000_000);
-    match u64::try_from(millis(to) - millis(from)).unwrap_or(0) {
-        ms @ 0..1_000 => format!("{ms}ms"),
-        ms => age(ms / 1_000),
+fn print(output: Output, streams: &[Stream], unread: usize, is_one: bool) -> Result<(), Error> {
+    match (output.format, streams) {
+        (Format::Table | Format::Wide, _) => output.text(&table::render(output, streams, unread, is_one))?,
+        (_, [only]) if is_one => output.one(&only.item(), "")?,
+        _ => output.list(&[], &streams.iter().map(Stream::item).collect::<Vec<_>>())?,
     }
-}
-
-fn positions(positions: &[RecordPosition], shown_max: usize) -> String {
-    let shown = positions.iter().take(shown_max);
-    let mut texts: Vec<String> = shown.map(|at| format!("{}/{}@{}", at.topic, at.partition, at.offset)).collect();
-    if positions.len() > shown_max {
-        texts.push(format!("and {} more", positions.len() - shown_max));
+    for Stream { name, coverage, strict_failure, .. } in streams {
+        let tell = |text: &str| match is_one {
+            true => output.progress(text),
+            false => output.progress(&format!("connector/{name}: {text}")),
+        };
+        if !coverage.checkpoint_problem.is_empty() {
+            tell(&format!("warning: only the records' headers were read: {}", coverage.checkpoint_problem));
+        }
+        if coverage.periods.iter().all(|period| period.state() == State::Unknown) {
+            tell(
+                "no record says anything about this period: the stream was idle or stopped, or the cluster version is below 3",
+            );
+        }
+        if let Some(why) = strict_failure {
+            tell(&format!("--strict fails: {why}"));
+        }
     }
-    texts.join(" ")
+    Ok(())
 }

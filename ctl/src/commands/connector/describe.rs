@@ -39,6 +39,7 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
     if !status.note.is_empty() {
         page.field("Note", &status.note);
     }
+    status.history.iter().flat_map(|history| &history.notes).for_each(|note| page.field("History", note));
     page.field("Target state", connector.target_state().as_str_name().trim_start_matches("TARGET_STATE_"));
     page.field("Topic", &or_dash(&status.topic));
     if status.tasks.is_empty() {

@@ -19,6 +19,7 @@ mod selection;
 mod set;
 mod tap;
 
+pub(crate) use selection::described;
 pub(crate) use set::key_value;
 
 use lifecycle::{Restart, Verb};
@@ -71,10 +72,10 @@ pub(crate) enum Command {
     /// Compare the two subscriptions, with sample messages (exit 0 no differences, 1 differences or not known yet)
     #[command(after_help = compare::EXAMPLES)]
     Compare(Named),
-    /// List the complete periods and the gaps of a stream, from its records (exit 0 no open gap, 1 an open gap)
+    /// List the complete periods and the gaps of streams (exit 0 no open gap, 1 an open gap or a failure of --strict)
     #[command(after_help = coverage::EXAMPLES)]
     Coverage(coverage::Arguments),
-    /// Write the messages of a period that the feed's archive has and the topic lacks; waits up to 10 minutes for the result
+    /// Write the messages of a period that the feed's archive has and the topic lacks; waits up to 10 minutes for each connector
     #[command(after_help = backfill::EXAMPLES)]
     Backfill(backfill::Arguments),
     /// Print live feed messages, each with the nodes that received it, fastest first

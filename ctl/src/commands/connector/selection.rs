@@ -24,6 +24,16 @@ pub(crate) struct ConnectorSelection {
 }
 
 impl ConnectorSelection {
+    /// Returns whether this name was given in full, not only matched by a pattern.
+    pub(super) fn is_named(&self, name: &str) -> bool {
+        self.names.iter().any(|given| given == name)
+    }
+
+    /// Returns whether it is a single name, and no pattern.
+    pub(super) fn is_one_name(&self) -> bool {
+        matches!(self.names.as_slice(), [name] if !name.contains('*'))
+    }
+
     /// Resolves the names and patterns to connector names, without duplicates.
     pub(super) async fn find(&self, invocation: &mut Invocation) -> Result<Vec<String>, Error> {
         let is_pattern = |name: &String| name.contains('*');
@@ -80,7 +90,7 @@ pub(super) async fn each(
 }
 
 /// Summarises `names` as a count and the first few names.
-pub(super) fn described(names: &[String]) -> String {
+pub(crate) fn described(names: &[String]) -> String {
     match names {
         [only] => format!("connector {only:?}"),
         many => {
