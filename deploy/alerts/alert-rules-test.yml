@@ -137,3 +137,17 @@ tests:
   alert_rule_test:
   - {eval_time: 12m, alertname: TaskHasNote, exp_alerts: [{exp_labels: {connector: held, severity: warning},
      exp_annotations: {summary: 'Connector held has a note, such as a held-back table, skipped rows or a field that is left out; wsctl status shows it', runbook_url: 'docs/troubleshooting.md#a-file-or-database-connector-is-in-trouble'}}]}
+# A gap that is filled within minutes does not alert, nor does one failed attempt, nor a gap without an archive.
+- interval: 30s
+  input_series:
+  - {series: 'twinfeed_open_gaps{connector="unarchived"}', values: '1x40'}
+  - {series: 'twinfeed_fillable_gaps{connector="filled"}', values: '1x10 stale'}
+  - {series: 'twinfeed_fill_stuck{connector="filled"}', values: '1x2 stale'}
+  - {series: 'twinfeed_fillable_gaps{connector="stuck"}', values: '2x40'}
+  - {series: 'twinfeed_fill_stuck{connector="stuck"}', values: '1x5 stale 1x33'}
+  alert_rule_test:
+  - {eval_time: 330s, alertname: FillStuck, exp_alerts: [{exp_labels: {connector: stuck, severity: warning},
+     exp_annotations: {summary: 'A fill of connector stuck keeps failing; wsctl status says why', runbook_url: 'docs/backfill.md'}}]}
+  - {eval_time: 14m, alertname: GapNotFilled, exp_alerts: []}
+  - {eval_time: 16m, alertname: GapNotFilled, exp_alerts: [{exp_labels: {connector: stuck, severity: warning},
+     exp_annotations: {summary: 'Connector stuck has had a gap for 15 minutes that its archive should fill', runbook_url: 'docs/backfill.md'}}]}

@@ -29,6 +29,12 @@ groups:
      annotations: {summary: 'Over 1 % of the messages of connector {{ $labels.connector }} came on one subscription only', runbook_url: 'docs/troubleshooting.md#the-two-subscriptions-differ'}}
   - {alert: GapReported, expr: 'time() - max by (cluster, connector)(twinfeed_last_gap_timestamp_seconds or twinfeed_task_last_gap_timestamp_seconds) < 600', labels: {severity: critical},
      annotations: {summary: 'Connector {{ $labels.connector }} may have lost messages', runbook_url: 'docs/troubleshooting.md#consumers-see-duplicates-or-miss-messages'}}
+  # Without an archive a gap stays open, and GapReported is its only alert.
+  - {alert: GapNotFilled, expr: 'max by (cluster, connector)(twinfeed_fillable_gaps) > 0', for: 15m, labels: {severity: warning},
+     annotations: {summary: 'Connector {{ $labels.connector }} has had a gap for 15 minutes that its archive should fill', runbook_url: 'docs/backfill.md'}}
+  # The series may be absent during a retry or a takeover.
+  - {alert: FillStuck, expr: 'max by (cluster, connector)(max_over_time(twinfeed_fill_stuck[2m])) == 1', for: 5m, labels: {severity: warning},
+     annotations: {summary: 'A fill of connector {{ $labels.connector }} keeps failing; wsctl status says why', runbook_url: 'docs/backfill.md'}}
   - {alert: CompletenessUnknown, expr: 'time() - max by (cluster, connector)(twinfeed_complete_through_timestamp_seconds) > 300', labels: {severity: warning},
      annotations: {summary: 'Connector {{ $labels.connector }} has not been proved complete for 5 minutes', runbook_url: 'docs/coverage.md'}}
   - {alert: FeedLagging, expr: 'max by (cluster, connector)(twinfeed_feed_lag_seconds) > 5', for: 1m, labels: {severity: warning},

@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::prometheus::Prometheus;
 
 pub(super) const NAME: &str = "every-query-finds-its-series";
-/// The scenarios that produce the necessary series: a takeover, and a gap with its alert.
-pub(super) const SCENARIOS: [&str; 3] =
-    ["roles-change-as-planned", "stopped-and-resumed", "a-sink-misses-deleted-records"];
+/// The scenarios that produce the necessary series: a takeover, a gap with its alert, and a stuck fill.
+pub(super) const SCENARIOS: [&str; 4] =
+    ["roles-change-as-planned", "stopped-and-resumed", "an-archive-fails", "a-sink-misses-deleted-records"];
 
 const DASHBOARD: &str = include_str!("../../../deploy/observability/dashboards/twinfeed.json");
 

@@ -36,6 +36,7 @@ const WATCHED_S: u64 = 5;
 /// Enough leader changes to exceed the alert's threshold.
 const HANGS: usize = 4;
 const SINK: &str = "sink";
+const ARCHIVED: &str = "archived";
 const STEP_MAX: Duration = Duration::from_secs(30);
 
 const fn scenario(name: &'static str, fault: Act, expected: Expected) -> AlertScenario {
@@ -94,6 +95,11 @@ pub(super) const ALL: &[AlertScenario] = &[
     AlertScenario { prepare: bulk, repair: resume_kafka, ..scenario("kafka-hangs", kafka_hangs, HANGING) },
     AlertScenario { prepare: no_narrow, watched: 0, lasting: 8, ..scenario("commits-are-slow", slow_commits, SLOW) },
     AlertScenario { repair: delete_late, ..scenario("a-feed-lags", lagging_feed, LAGGING) },
+    AlertScenario {
+        prepare: create_archived,
+        repair: delete_archived,
+        ..scenario("an-archive-fails", fill_fails, UNFILLED)
+    },
     AlertScenario { repair: certificates_renewed, ..scenario("certificates-end-soon", certificates_end, ENDING) },
     AlertScenario { repair: delete_sink, ..scenario("a-tolerant-sinks-database-hangs", database_hangs, STALLED) },
     AlertScenario { repair: delete_sink, ..scenario("a-sink-misses-deleted-records", sink_misses_records, SINK_GAP) },
@@ -229,6 +235,8 @@ const HANGING: Expected = Expected {
 const SLOW: Expected =
     Expected { soon: &[], late: &["HighProcessingLatency lone", "HighProcessingLatency prices"], passing: &[] };
 const LAGGING: Expected = Expected { soon: &["FeedLagging late"], late: &["FeedLagging late"], passing: &[] };
+const UNFILLED: Expected =
+    Expected { soon: &["GapReported archived"], late: &["FillStuck archived", "GapNotFilled archived"], passing: &[] };
 const ENDING: Expected = Expected { soon: &["CertificateExpires"], late: &["CertificateExpires"], passing: &[] };
 const STALLED: Expected = Expected {
     soon: &["ConnectorNotRunning sink", "TaskSkipsRecords sink"],
@@ -414,6 +422,33 @@ fn lagging_feed(fixture: &mut AlertFixture) -> Result<()> {
 
 fn delete_late(fixture: &mut AlertFixture) -> Result<()> {
     fixture.cluster.admin.delete("late")
+}
+
+/// Creates a connector whose archive is a path that its feed's server does not have.
+fn create_archived(fixture: &mut AlertFixture) -> Result<()> {
+    let options = FeedOptions { rate: Some(20), subscribers: 1, ..FeedOptions::default() };
+    let feed = Feed::start(fixture.cluster.dir(), HOST, &options)?;
+    let archive = feed.url("missing").replacen("ws", "http", 1) + "?from={from_ms}&to={to_ms}";
+    let keys = [
+        ("twinfeed.redundancy", "single"),
+        ("twinfeed.backfill.url", &archive),
+        ("twinfeed.backfill.margin.ms", "500"),
+    ];
+    fixture.create(ARCHIVED, [feed.url("a"), feed.url("a")], &keys)?;
+    fixture.more.push(feed);
+    fixture.reaches(ARCHIVED, |status| status.records_committed > 0)
+}
+
+fn fill_fails(fixture: &mut AlertFixture) -> Result<()> {
+    fixture.cluster.admin.stop(ARCHIVED)?;
+    fixture.reaches(ARCHIVED, |status| status.state() == ConnectorState::Stopped)?;
+    fixture.seconds(2);
+    fixture.cluster.admin.resume(ARCHIVED)?;
+    fixture.reaches(ARCHIVED, |status| status.history.iter().flat_map(|history| &history.fill).any(|fill| fill.stuck))
+}
+
+fn delete_archived(fixture: &mut AlertFixture) -> Result<()> {
+    fixture.cluster.admin.delete(ARCHIVED)
 }
 
 fn kafka_hangs(fixture: &mut AlertFixture) -> Result<()> {

@@ -227,6 +227,36 @@ const FAMILIES: &[Family] = &[
             at_ms.map(|at_ms| (Vec::new(), Value::Gauge(at_ms as f64 / 1e3))).into_iter().collect()
         },
     ),
+    family("open_gaps", "Recent gaps that are not filled; absent without one", MetricType::Gauge, |report| {
+        unless_zero(report.tally.history().open_gaps as f64)
+    }),
+    family(
+        "fillable_gaps",
+        "Open gaps that the archive should fill; absent without one",
+        MetricType::Gauge,
+        |report| unless_zero(report.tally.history().fillable_gaps as f64),
+    ),
+    family("fill_stuck", "1 while the last attempt of a fill has failed; absent otherwise", MetricType::Gauge, |r| {
+        unless_zero(r.tally.history().fill.as_ref().is_some_and(|fill| fill.is_stuck).into())
+    }),
+    family(
+        "fill_progress_ratio",
+        "Fraction of the symbols that the current fill has done; absent without a fill",
+        MetricType::Gauge,
+        |report| {
+            let fill = report.tally.history().fill.iter();
+            fill.flat_map(|fill| one(Value::Gauge(fill.symbols_done as f64 / fill.symbols.max(1) as f64))).collect()
+        },
+    ),
+    family("checkpoints_failing", "1 while checkpoints cannot be written; absent otherwise", MetricType::Gauge, |r| {
+        unless_zero(r.tally.history().checkpoint_problem.is_some().into())
+    }),
+    family(
+        "clock_ahead_seconds",
+        "How far the owner's clock is ahead of Kafka's; absent if under a second or unknown",
+        MetricType::Gauge,
+        |report| unless_zero(report.tally.history().clock_ahead_ms as f64 / 1e3),
+    ),
     family(
         "end_to_end_latency_seconds",
         "Time from reading the first copy of a message to its commit",
@@ -379,6 +409,11 @@ fn sample(mut metric: MetricEncoder<'_>, value: &Value<'_>) -> Result<(), Error>
 
 fn one(value: Value<'_>) -> Series<'_> {
     vec![(Vec::new(), value)]
+}
+
+/// Omits a gauge that is zero for a healthy stream, which keeps a scrape of a thousand connectors small.
+fn unless_zero(gauge: f64) -> Series<'static> {
+    if gauge == 0.0 { Vec::new() } else { one(Value::Gauge(gauge)) }
 }
 
 fn owner<'a>(report: &WriterReport, series: impl FnOnce() -> Series<'a>) -> Series<'a> {

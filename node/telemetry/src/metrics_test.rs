@@ -11,8 +11,8 @@ use twinfeed_writer::{
     BATCH_RECORDS, Epoch, Histogram, LATENCY_SECONDS,
     frame::EndKind,
     report::{
-        Discarded, FailoverReason, LocalSecondaryReport, Role, StreamCounters, SubscriptionReport, SubscriptionStats,
-        TakeoverReport, WriterReport,
+        Discarded, FailoverReason, LocalCounters, LocalSecondaryReport, Role, StreamCounters, SubscriptionReport,
+        SubscriptionStats, TakeoverReport, WriterReport,
     },
 };
 
@@ -34,10 +34,27 @@ fn report(connector: &str, role: Role) -> WriterReport {
     let connected_since_ms = 1_700_000_000_000;
     let subscription = SubscriptionReport { connected: true, connected_since_ms, ..SubscriptionReport::default() };
     let discarded = Discarded { preamble: u64::from(role == Role::Owner), ..Discarded::default() };
-    let mut tally = twinfeed_writer::report::LocalCounters::from(tally);
+    let mut tally = LocalCounters::from(tally);
     tally.set_complete_through_ms(1_700_000_000_250);
     tally.feed.lag_ms = Some(20_500);
     WriterReport { role, epoch: Epoch(9), subscription, discarded, tally, ..WriterReport::default() }
+}
+
+/// Returns an owner's report with open gaps, a stuck fill, failing checkpoints and a wrong clock.
+fn troubled(connector: &str) -> WriterReport {
+    let healthy = report(connector, Role::Owner);
+    let history = serde_json::json!({ "history": {
+        "open_gaps": 3,
+        "fillable_gaps": 2,
+        "fill": { "symbols_done": 1, "symbols": 4, "is_stuck": true },
+        "checkpoint_problem": "no ACL",
+        "clock_ahead_ms": -60_000,
+    }});
+    let mut tally: LocalCounters = serde_json::from_value(history).expect("a report");
+    *tally = StreamCounters::clone(&healthy.tally);
+    tally.feed = healthy.tally.feed;
+    tally.set_complete_through_ms(healthy.tally.complete_through_ms());
+    WriterReport { tally, ..healthy }
 }
 
 /// Metrics over facts that a test can change.
@@ -64,7 +81,7 @@ fn metrics(facts: Facts) -> (Metrics, Arc<Mutex<Facts>>) {
 /// Returns facts that give every family at least one series.
 fn filled() -> Facts {
     Facts {
-        streams: vec![report("trades", Role::Owner).into(), report("quotes", Role::Standby).into()],
+        streams: vec![troubled("trades").into(), report("quotes", Role::Standby).into()],
         states: vec![("trades".to_owned(), StateLabel::Running), ("idle".to_owned(), StateLabel::Paused)],
         raft: RaftFacts { term: 7, ..RaftFacts::default() },
         peers: vec![("n2".to_owned(), 1.5)],
@@ -126,6 +143,23 @@ fn the_document_has_not_drifted() {
     let rows: String = text.split("# HELP ").skip(1).map(table_row).collect();
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/metrics.md");
     reference::check_page(&file, &format!("{PREFACE}{rows}")).unwrap();
+}
+
+#[test]
+fn only_a_troubled_stream_has_series_about_gaps_fills_checkpoints_and_clocks() {
+    let streams = vec![troubled("trades").into(), report("well", Role::Owner).into()];
+    let text = metrics(Facts { streams, ..filled() }).0.render(Exposition::Prometheus);
+    for (name, value) in [
+        ("open_gaps", "3.0"),
+        ("fillable_gaps", "2.0"),
+        ("fill_stuck", "1.0"),
+        ("fill_progress_ratio", "0.25"),
+        ("checkpoints_failing", "1.0"),
+        ("clock_ahead_seconds", "-60.0"),
+    ] {
+        let series: Vec<_> = text.lines().filter(|line| line.starts_with(&format!("twinfeed_{name}{{"))).collect();
+        assert_eq!(series, [format!("twinfeed_{name}{{connector=\"trades\"}} {value}")]);
+    }
 }
 
 #[test]
