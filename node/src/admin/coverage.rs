@@ -79,7 +79,7 @@ impl Admin {
         let options = kafka::Options { cluster: snapshot.state.cluster_id().clone(), ..options.clone() };
         let stream = stream_id(&options.cluster, name, connector.created);
         let location = StreamLocation::of(&spec, RecordPolicy::of(&connector.config), stream, connector.created_at_ms);
-        if location.since(window.start, window.end).is_none() {
+        if location.since(window.start, now_ms).is_none() {
             return Err(Error::invalid_field(
                 asked.field(),
                 "the connector has too many time-based topics in that period",
@@ -100,7 +100,7 @@ impl Admin {
             return Err(Error::Unavailable { reason: "TOO_MANY_SEARCHES", text });
         };
         // The search also ends when the caller stops waiting, which drops it.
-        let search = checkpoints::coverage(&options, request, deadline.into_std() - REPORT_MARGIN);
+        let search = checkpoints::coverage(options, request, deadline.into_std() - REPORT_MARGIN);
         let found = self.stop.run_until_cancelled(search).await;
         let found = found.ok_or_else(|| unavailable("this node is stopping".to_owned()))?;
         Ok((window, found.map_err(|error| unavailable(error.to_string()))?))

@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use twinfeed_cluster::health::ClusterSnapshot;
 use twinfeed_connectors::JsonObject;
-use twinfeed_kafka::kafka::{self, Target, record::stream_id};
+use twinfeed_kafka::{
+    checkpoints,
+    kafka::{self, Target, record::stream_id},
+};
 use twinfeed_model::{
     classes::task_class,
     connection_keys::CURSOR_OVERRIDE,
@@ -88,7 +91,8 @@ impl Admin {
         self.update(caller, update, ChangeOptions::default()).await.map(drop)
     }
 
-    /// Reads the cursor of the last record that has one.
+    /// Reads the cursor of the last record that has one. Like a connection, it uses the last checkpoint if retention has
+    /// removed the records.
     async fn last_cursor(
         &self,
         snapshot: &ClusterSnapshot,
@@ -98,7 +102,11 @@ impl Admin {
         let Some(options) = self.kafka.as_deref() else { return Ok(None) };
         let options = kafka::Options { cluster: snapshot.state.cluster_id().clone(), ..options.clone() };
         match read_last_cursor(&options, connector, spec).await {
-            Err(kafka::Error::TopicMissing { .. }) => Ok(None),
+            Ok(None) | Err(kafka::Error::TopicMissing { .. }) => {
+                let stream = stream_id(&options.cluster, &connector.name, connector.created);
+                let checkpoint = checkpoints::last_checkpoint(options, stream).await;
+                Ok(checkpoint.and_then(|mut checkpoint| checkpoint.last_records.pop()).map(|record| record.cursor))
+            }
             read => read.map_err(|error| Error::Unavailable { reason: KAFKA_UNAVAILABLE, text: error.to_string() }),
         }
     }
