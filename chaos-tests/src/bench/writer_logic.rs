@@ -10,9 +10,9 @@ use anyhow::{Result, ensure};
 use bytes::Bytes;
 use twinfeed_dedup::{MergeOptions, MessageIdentity};
 use twinfeed_writer::{
-    AssignedRole, CommittedBatch, ConnectionSnapshot, Epoch, Input, Now, OrderSettings, Output, RelayMessage, StreamId,
-    StreamSettings, StreamTopicState, TickSnapshot, TopicLookups, Writer,
-    frame::{FeedEvent, Frame, FrameKind},
+    AssignedRole, CommittedBatch, ConnectionSlot, ConnectionSnapshot, Epoch, Now, PeerMessage, SequenceWaits,
+    StreamConfig, StreamId, StreamTopicState, TickSnapshot, TopicLookups, Writer, WriterInput, WriterOutput,
+    frame::{Frame, FrameKind, SubscriptionEvent},
 };
 
 use super::figure::Figure;
@@ -68,21 +68,21 @@ struct WriterPair {
 
 impl WriterPair {
     fn new(lines: usize, size_bytes: usize) -> Self {
-        let writer = |seed| Writer::new([settings(lines as u8)], seed);
+        let writer = |seed| Writer::with_streams([settings(lines as u8)], seed);
         let writers = (1..=lines as u64).map(writer).collect();
         let mut fixture =
             Self { writers, spent: [Duration::ZERO; 2], at_ms: 1, sent: 0, size_bytes, committed_at_ms: None };
-        fixture.step(OWNER, Input::Assume(AssignedRole::Owner { epoch: EPOCH }));
-        fixture.step(OWNER, Input::Opened(Ok(TopicLookups { streams: vec![(STREAM, Ok(empty()))] })));
+        fixture.step(OWNER, WriterInput::Assume(AssignedRole::Owner { epoch: EPOCH }));
+        fixture.step(OWNER, WriterInput::Opened(Ok(TopicLookups { streams: vec![(STREAM, Ok(empty()))] })));
         if lines > 1 {
-            fixture.step(STANDBY, Input::Assume(AssignedRole::Standby { epoch: EPOCH }));
-            fixture.step(OWNER, Input::StandbyConnected { node: 2 });
-            fixture.step(STANDBY, Input::OwnerConnected { in_reserve: false });
+            fixture.step(STANDBY, WriterInput::Assume(AssignedRole::Standby { epoch: EPOCH }));
+            fixture.step(OWNER, WriterInput::StandbyConnected { node: 2 });
+            fixture.step(STANDBY, WriterInput::OwnerConnected { in_reserve: false });
         }
         for side in 0..lines {
             let subscription = 1 + side as u64;
-            let event = FeedEvent::Opened { subscription, connect_ms: 1 };
-            fixture.step(side, Input::Fed { stream: STREAM, event });
+            let event = SubscriptionEvent::Opened { subscription, connect_ms: 1 };
+            fixture.step(side, WriterInput::Fed { stream: STREAM, slot: ConnectionSlot::Primary, event });
         }
         fixture.relay();
         fixture
@@ -97,7 +97,7 @@ impl WriterPair {
             if self.at_ms.is_multiple_of(TICK_EVERY_MS) {
                 for side in 0..self.writers.len() {
                     let lines = vec![(STREAM, ConnectionSnapshot::default())];
-                    self.step(side, Input::Look(TickSnapshot { kafka_connected: true, lines }));
+                    self.step(side, WriterInput::Look(TickSnapshot { kafka_connected: true, lines }));
                 }
             }
         }
@@ -114,8 +114,8 @@ impl WriterPair {
         let frames: Vec<Frame> = (self.sent..self.sent + FRAMES_PER_MS).map(frame).collect();
         self.sent += FRAMES_PER_MS;
         for side in 0..self.writers.len() {
-            let event = FeedEvent::Frames { subscription: 1 + side as u64, frames: frames.clone() };
-            self.step(side, Input::Fed { stream: STREAM, event });
+            let event = SubscriptionEvent::Frames { subscription: 1 + side as u64, frames: frames.clone() };
+            self.step(side, WriterInput::Fed { stream: STREAM, slot: ConnectionSlot::Primary, event });
         }
     }
 
@@ -125,16 +125,19 @@ impl WriterPair {
             return;
         }
         loop {
-            let relayed: Vec<RelayMessage> =
-                [STANDBY, OWNER].into_iter().filter_map(|side| self.next_message(side)).collect();
+            let relayed: Vec<(usize, PeerMessage)> =
+                [STANDBY, OWNER].into_iter().filter_map(|side| Some((side, self.next_message(side)?))).collect();
             if relayed.is_empty() {
                 return;
             }
-            for message in relayed {
+            for (side, message) in relayed {
                 match message {
-                    RelayMessage::ToOwner(stream, message) => self.step(OWNER, Input::FromStandby { stream, message }),
-                    RelayMessage::ToStandby(stream, message) => {
-                        self.step(STANDBY, Input::FromOwner { stream, message })
+                    PeerMessage::ToOwner(stream, message) => {
+                        self.step(OWNER, WriterInput::FromStandby { stream, message })
+                    }
+                    PeerMessage::Ledger(stream, body) => self.step(1 - side, WriterInput::Ledger { stream, body }),
+                    PeerMessage::ToStandby(stream, message) => {
+                        self.step(STANDBY, WriterInput::FromOwner { stream, message })
                     }
                 };
             }
@@ -151,23 +154,23 @@ impl WriterPair {
                 recycle: false,
                 unwritten: Vec::new(),
             };
-            self.step(OWNER, Input::Written(Ok(committed)));
+            self.step(OWNER, WriterInput::Written(Ok(committed)));
             self.relay();
         }
         if self.writers[OWNER].flush_at_us().is_some_and(|at_us| at_us <= self.at_ms * 1_000) {
-            let outputs = self.step(OWNER, Input::Cut);
-            let writes = outputs.iter().any(|output| matches!(output, Output::Write(_)));
+            let outputs = self.step(OWNER, WriterInput::Cut);
+            let writes = outputs.iter().any(|output| matches!(output, WriterOutput::Write(_)));
             self.committed_at_ms = writes.then_some(self.at_ms + COMMIT_MS);
         }
     }
 
-    fn step(&mut self, side: usize, input: Input) -> Vec<Output> {
+    fn step(&mut self, side: usize, input: WriterInput) -> Vec<WriterOutput> {
         let now = Now { us: self.at_ms * 1_000, wall_ns: self.at_ms * 1_000_000 };
-        self.timed(side, |writer| writer.step(input, now))
+        self.timed(side, |writer| writer.handle(input, now))
     }
 
-    fn next_message(&mut self, side: usize) -> Option<RelayMessage> {
-        self.timed(side, Writer::next_message)
+    fn next_message(&mut self, side: usize) -> Option<PeerMessage> {
+        self.timed(side, Writer::next_for_peer)
     }
 
     fn timed<T>(&mut self, side: usize, act: impl FnOnce(&mut Writer) -> T) -> T {
@@ -178,8 +181,8 @@ impl WriterPair {
     }
 }
 
-fn settings(feeds: u8) -> StreamSettings {
-    StreamSettings {
+fn settings(feeds: u8) -> StreamConfig {
+    StreamConfig {
         connector: "bench".to_owned(),
         topic: "bench".to_owned(),
         feeds,
@@ -190,12 +193,21 @@ fn settings(feeds: u8) -> StreamSettings {
         identity: MessageIdentity::Content,
         merge: MergeOptions::default(),
         commit_interval_us: None,
-        order: OrderSettings::default(),
+        order: SequenceWaits::default(),
         behind_ms_max: 5_000,
         age_ms_max: 0,
         buffer_bytes_max: 256 << 20,
         when_full: twinfeed_writer::WhenFull::DropOldest,
         tells_gaps: false,
+        has_history: false,
+        partitions: None,
+        symbols: Vec::new(),
+        symbol: None,
+        event_times: None,
+        cursor: None,
+        archive: None,
+        books: None,
+        refresh: None,
     }
 }
 

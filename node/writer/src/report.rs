@@ -184,7 +184,7 @@ pub struct HistoryStatus {
     pub fill: Option<FillProgress>,
     /// Why checkpoints cannot be written.
     pub checkpoint_problem: Option<String>,
-    /// How far this node's clock is ahead of Kafka's, in whole seconds' worth.
+    /// How far this node's clock is ahead of Kafka's, rounded towards zero to a whole number of seconds.
     pub clock_ahead_ms: i64,
 }
 

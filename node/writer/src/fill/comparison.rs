@@ -151,16 +151,18 @@ fn oldest_first<'a>(
     };
     let in_page = ranked(&|item| item.place == pivot).map(|(oldest, newest)| oldest > newest);
     let in_part =
-        ranked(&|item| item.place.0 == pivot.0).map(|(oldest, newest)| (items[oldest].place, items[newest].place));
-    let of_pages =
-        in_part.filter(|(oldest, newest)| oldest != newest).map(|(oldest, newest)| oldest > newest).or(in_page);
+        ranked(&|item| item.place.0 == pivot.0).filter(|(oldest, newest)| items[*oldest].place != items[*newest].place);
+    let of_pages = in_part.map(|(oldest, newest)| oldest > newest).or(in_page);
+    // The records are near the ends of the period, which suggests a direction where no page has two of them.
+    let preceding = |index: usize| items[..index].iter().filter(|item| item.place == items[index].place).count();
+    let likely = in_part.map(|(oldest, newest)| preceding(oldest) > preceding(newest));
     let has_one_page = items.iter().all(|item| item.place.0 != pivot.0 || item.place == pivot);
     let mut sorted: Vec<(usize, &Item)> = items.iter().enumerate().collect();
     let signed = |value: usize, is_descending: Option<bool>| {
         value.cast_signed() * if is_descending == Some(true) { -1 } else { 1 }
     };
     sorted.sort_by_key(|(index, item)| {
-        (item.place.0, signed(item.place.1 as usize, of_pages), signed(*index, in_page.or(of_pages)))
+        (item.place.0, signed(item.place.1 as usize, of_pages), signed(*index, in_page.or(likely)))
     });
     (sorted.into_iter().map(|(_, item)| item).collect(), [in_page.is_some(), of_pages.is_some() || has_one_page])
 }

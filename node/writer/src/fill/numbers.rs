@@ -141,7 +141,9 @@ impl NumberFetch {
             let is_open = self.plan.holes.is_none() && self.end().is_none();
             return is_open.then(|| top.saturating_sub(1)..top.saturating_add(NUMBERS_PER_REQUEST - 1));
         };
+        // A known hole is asked for as a whole, because one message may have many numbers.
         let limit = first.start.saturating_add(NUMBERS_PER_REQUEST);
+        let limit = if self.plan.holes.is_some() { limit.max(first.end) } else { limit };
         let end = missing.iter().take_while(|hole| hole.end <= limit).last().map_or(limit, |hole| hole.end);
         Some(first.start..end)
     }

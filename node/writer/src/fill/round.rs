@@ -207,9 +207,7 @@ impl Filler {
                 }
                 if attempts < ATTEMPTS { Ok(0) } else { Err(error.reason) }
             }
-            (Err(error), Fetch::Window(fetch)) => {
-                fetch.refused(&error, &mut self.limits).then_some(0).ok_or(error.reason)
-            }
+            (Err(error), Fetch::Window(fetch)) => fetch.refused(&mut self.limits).then_some(0).ok_or(error.reason),
             (Err(error), _) => Err(error.reason),
         };
         let bytes_max = self.rules.bytes_max;

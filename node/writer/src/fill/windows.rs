@@ -9,7 +9,7 @@ use bytes::Bytes;
 use twinfeed_dedup::FrameKind;
 
 use super::{
-    Addressing, ArchivePage, ArchiveRange, ArchiveRules, FetchError, PageOrder, Window,
+    Addressing, ArchivePage, ArchiveRange, ArchiveRules, PageOrder, Window,
     classifier::Classifier,
     pages::{LIMIT_MIN, Pages, counted, take_one},
 };
@@ -93,13 +93,13 @@ impl WindowFetch {
         Some((ArchiveRange::Window(self.parts.last()?.clone()), self.pages.next.clone()))
     }
 
-    /// Takes a refusal. Returns false unless a shorter range of cursors may succeed.
-    pub(super) fn refused(&mut self, error: &FetchError, limits: &mut Limits) -> bool {
-        let span = self.parts.last().and_then(cursor_range).map(|(from, to, _)| (to - from) / 2);
-        let span = span.filter(|span| *span > 0 && !error.concerns_all);
-        limits.cursor_span = span;
+    /// Takes a refusal. Returns false unless a shorter range of cursors may succeed. If the shortest is refused too, the length
+    /// was not the cause, and the limit is forgotten.
+    pub(super) fn refused(&mut self, limits: &mut Limits) -> bool {
+        let Some((from, to, _)) = self.parts.last().and_then(cursor_range) else { return false };
+        limits.cursor_span = Some((to - from) / 2).filter(|span| *span > 0);
         self.begin_part();
-        span.is_some()
+        limits.cursor_span.is_some()
     }
 
     /// Takes a response. The error completes "the archive …".

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use twinfeed_writer::frame::FeedEvent;
+use twinfeed_writer::frame::SubscriptionEvent;
 
 use super::prng::Prng;
 
@@ -34,7 +34,7 @@ impl Pace {
 
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
-    waiting: VecDeque<FeedEvent>,
+    waiting: VecDeque<SubscriptionEvent>,
 }
 
 impl Inbox {
@@ -48,24 +48,24 @@ impl Inbox {
 
     /// Returns true if no connect or disconnect event is queued.
     pub(crate) fn holds_frames_only(&self) -> bool {
-        self.waiting.iter().all(|event| matches!(event, FeedEvent::Frames { .. }))
+        self.waiting.iter().all(|event| matches!(event, SubscriptionEvent::Frames { .. }))
     }
 
     pub(crate) fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    pub(crate) fn push(&mut self, event: FeedEvent) {
+    pub(crate) fn push(&mut self, event: SubscriptionEvent) {
         match (self.waiting.back_mut(), event) {
             (
-                Some(FeedEvent::Frames { subscription, frames }),
-                FeedEvent::Frames { subscription: of, frames: mut more },
+                Some(SubscriptionEvent::Frames { subscription, frames }),
+                SubscriptionEvent::Frames { subscription: of, frames: mut more },
             ) if *subscription == of && frames.len() < FRAMES_MAX => frames.append(&mut more),
             (_, event) => self.waiting.push_back(event),
         }
     }
 
-    pub(crate) fn take(&mut self, events_max: usize) -> Vec<FeedEvent> {
+    pub(crate) fn take(&mut self, events_max: usize) -> Vec<SubscriptionEvent> {
         let taken = self.waiting.len().min(events_max);
         self.waiting.drain(..taken).collect()
     }

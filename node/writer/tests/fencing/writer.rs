@@ -15,8 +15,8 @@ use twinfeed_writer::event::Event as ReportedEvent;
 use twinfeed_writer::record::OutRecord;
 use twinfeed_writer::relay::{OwnerMessage, StandbyMessage};
 use twinfeed_writer::{
-    AssignedRole, CommittedBatch, Epoch, Now, OrderSettings, Output, RelayMessage, Remedy, StreamId, StreamSettings,
-    TickSnapshot, WriterFailure,
+    AssignedRole, CommittedBatch, Epoch, Now, PeerMessage, Remedy, SequenceWaits, StreamConfig, StreamId, TickSnapshot,
+    WriterFailure, WriterOutput,
 };
 
 use super::broker::{PartitionNo, Stamped};
@@ -74,7 +74,7 @@ impl Writer {
     ) -> Self {
         let mut writer = Self {
             actor,
-            core: twinfeed_writer::Writer::new([], net.prng.next()),
+            core: twinfeed_writer::Writer::with_streams([], net.prng.next()),
             epoch: Epoch(0),
             setup: setup.clone(),
             bug: setup.bug,
@@ -112,7 +112,7 @@ impl Writer {
                 subscription.stop();
             }
             let stream = StreamId(identity(stream));
-            self.step(twinfeed_writer::Input::Leave { stream, at_once: false }, net);
+            self.step(twinfeed_writer::WriterInput::Leave { stream, at_once: false }, net);
         }
         self.join_wanted(net);
     }
@@ -126,7 +126,7 @@ impl Writer {
             self.lies.insert(stream, RelayBugs::new(self.bug));
             net.after_ms((5.0, 30.0), Event::To(self.actor, Input::Connect { stream }));
             let settings = settings(self.actor, stream, since, &self.setup);
-            self.step(twinfeed_writer::Input::Join(Box::new(settings)), net);
+            self.step(twinfeed_writer::WriterInput::Join(Box::new(settings)), net);
         }
     }
 
@@ -179,7 +179,7 @@ impl Writer {
         net.trace(|| format!("{}: assumes {assigned:?}", self.actor));
         let (AssignedRole::Owner { epoch } | AssignedRole::Standby { epoch }) = assigned;
         self.epoch = epoch;
-        self.step(twinfeed_writer::Input::Assume(assigned), net);
+        self.step(twinfeed_writer::WriterInput::Assume(assigned), net);
     }
 
     /// Stops permanently: reads no more frames and, as owner, commits what it holds if possible.
@@ -190,7 +190,7 @@ impl Writer {
         if self.stands() {
             self.end_session(net);
         }
-        self.step(twinfeed_writer::Input::Drain, net);
+        self.step(twinfeed_writer::WriterInput::Drain, net);
     }
 
     pub(crate) fn is_drained(&self) -> bool {
@@ -199,9 +199,9 @@ impl Writer {
 
     // --- the step --------------------------------------------------------------------------------------------------
 
-    fn step(&mut self, input: twinfeed_writer::Input, net: &mut Net) {
+    fn step(&mut self, input: twinfeed_writer::WriterInput, net: &mut Net) {
         let now = Now { us: net.now_us, wall_ns: net.now_us * 1_000 };
-        for output in self.core.step(input, now) {
+        for output in self.core.handle(input, now) {
             self.act(output, net);
         }
         if std::mem::take(&mut self.has_left) {
@@ -214,50 +214,56 @@ impl Writer {
         }
     }
 
-    fn act(&mut self, output: Output, net: &mut Net) {
+    fn act(&mut self, output: WriterOutput, net: &mut Net) {
         match output {
-            Output::Open(plan) => self.begin_sequence(plan, net),
-            Output::Find(plans) => self.find(plans, net),
-            Output::Left(stream) => {
+            WriterOutput::Open(plan) => self.begin_sequence(plan, net),
+            WriterOutput::Find(plans) => self.find(plans, net),
+            WriterOutput::Left(stream) => {
                 let stream = number(stream);
                 self.has_left = true;
                 self.joined.remove(&stream);
                 self.lines.remove(&stream);
             }
-            Output::WarmUp => {}
-            Output::Write(batch) => {
-                let records = batch.iter().flat_map(|records| records.iter());
+            WriterOutput::WarmUp => {}
+            WriterOutput::Write(batch) => {
+                let records = batch.iter().flat_map(|batch| batch.records.iter());
                 records.clone().for_each(|record| net.journal(number(StreamId(record.stream))).written(record));
                 self.write(records.map(stamped).collect(), net);
             }
-            Output::Close => {
+            WriterOutput::Close => {
                 self.sequence = None;
                 self.producer = None;
                 self.is_writing = false;
                 self.findings.clear();
             }
-            Output::EndRelay => {
+            WriterOutput::EndRelay => {
                 if let Some(session) = self.reserve.take() {
                     net.end_session(session);
                 }
                 self.end_session(net);
             }
-            Output::Reconnect { stream, reason } => {
+            WriterOutput::Reconnect { stream, reason } => {
                 let journal = net.journal(number(stream));
                 if !journal.is_scrambled {
                     journal.violations.push(format!("a healthy subscription was reconnected: {reason}"));
                 }
             }
-            // No simulated feed has sequence numbers.
-            Output::Backfill { .. } => {}
+            // No simulated stream has marks, books, an archive or a checkpoint topic; `evidence_simulation` covers those.
+            WriterOutput::Ping { .. }
+            | WriterOutput::FetchBook { .. }
+            | WriterOutput::AskArchive { .. }
+            | WriterOutput::Scan { .. }
+            | WriterOutput::FillEnded { .. }
+            | WriterOutput::Record { .. }
+            | WriterOutput::Recall { .. } => {}
             // No outage is long enough for a spill; `steps/spilling.rs` covers those.
-            Output::Spill { .. } => {}
+            WriterOutput::Spill { .. } => {}
             // A run ends before an owner has lacked a standby for long enough; `steps/local_secondary.rs` covers that.
-            Output::ConnectStandIn(_) | Output::DisconnectStandIn(_) | Output::Block { .. } => {}
+            WriterOutput::Connect { .. } | WriterOutput::Disconnect { .. } | WriterOutput::Block { .. } => {}
             // Random disconnects may resemble an exclusive session for a while. Only reporting one is a violation.
-            Output::StayAway { .. } => {}
-            Output::AskKafka => net.after_ms((0.5, 2.0), Event::To(self.actor, Input::KafkaAnswers)),
-            Output::Event(reported) => self.record_event(&reported, net),
+            WriterOutput::StayAway { .. } => {}
+            WriterOutput::AskKafka => net.after_ms((0.5, 2.0), Event::To(self.actor, Input::KafkaAnswers)),
+            WriterOutput::Event(reported) => self.record_event(&reported, net),
         }
     }
 
@@ -300,22 +306,24 @@ impl Writer {
     fn send_pending(&mut self, net: &mut Net) {
         while let Some(session) = self.reserve.filter(|session| net.has_space(*session, self.actor)) {
             let now = Now { us: net.now_us, wall_ns: net.now_us * 1_000 };
-            let Some(RelayMessage::ToStandby(stream, message)) = self.core.next_for_second_standby(now) else { break };
+            let Some(PeerMessage::ToStandby(stream, message)) = self.core.next_for_second_peer(now) else { break };
             net.send_down(session, number(stream), message);
         }
         while let Some(session) = self.session.filter(|session| net.has_space(*session, self.actor)) {
-            match self.core.next_message() {
-                Some(RelayMessage::ToOwner(stream, message)) => {
+            match self.core.next_for_peer() {
+                Some(PeerMessage::ToOwner(stream, message)) => {
                     let stream = number(stream);
                     net.journal(stream).sent(&message);
                     net.send_up(session, stream, message);
                 }
-                Some(RelayMessage::ToStandby(stream, message)) => {
+                Some(PeerMessage::ToStandby(stream, message)) => {
                     let stream = number(stream);
                     if let Some(message) = self.lies.get_mut(&stream).and_then(|lies| lies.owner_sends(message)) {
                         net.send_down(session, stream, message);
                     }
                 }
+                // The simulated relay is one of a release that has no ledger.
+                Some(PeerMessage::Ledger(..)) => {}
                 None => return,
             }
         }
@@ -368,7 +376,7 @@ impl Writer {
             Outcome::Refused { partition, undone } => Err(self.refused(partition, undone, net)),
         };
         net.trace(|| format!("{}: written {outcome:?}", self.actor));
-        self.step(twinfeed_writer::Input::Written(result), net);
+        self.step(twinfeed_writer::WriterInput::Written(result), net);
     }
 
     fn committed(&mut self, slow: bool, net: &mut Net) -> CommittedBatch {
@@ -488,16 +496,16 @@ impl Writer {
             }
             Input::TakeFeed { stream } => self.take_feed(stream, net),
             Input::GiveUp { stream } => self.give_up(stream, net),
-            Input::KafkaAnswers => self.step(twinfeed_writer::Input::KafkaAnswered(true), net),
+            Input::KafkaAnswers => self.step(twinfeed_writer::WriterInput::KafkaAnswered(true), net),
             Input::CutBatch => {
                 self.is_cut_planned = false;
-                self.step(twinfeed_writer::Input::Cut, net);
+                self.step(twinfeed_writer::WriterInput::Cut, net);
             }
             Input::Look => {
                 net.after_ms(TICK_MS, Event::To(self.actor, Input::Look));
                 let lines = self.lines.iter().map(|(stream, line)| (StreamId(identity(*stream)), line.snapshot()));
                 let snapshot = TickSnapshot { kafka_connected: false, lines: lines.collect() };
-                self.step(twinfeed_writer::Input::Look(snapshot), net);
+                self.step(twinfeed_writer::WriterInput::Look(snapshot), net);
                 self.lines.values_mut().for_each(SimulatedSubscription::looked);
             }
             Input::Up { session, stream, message } => self.receive_from_standby(session, stream, message, net),
@@ -521,7 +529,7 @@ impl Writer {
         if in_reserve {
             self.lines.values_mut().for_each(SimulatedSubscription::outdate);
         }
-        self.step(twinfeed_writer::Input::OwnerConnected { in_reserve }, net);
+        self.step(twinfeed_writer::WriterInput::OwnerConnected { in_reserve }, net);
     }
 
     /// Sets up the owner's end of a session with the second standby, which relays nothing.
@@ -529,7 +537,7 @@ impl Writer {
         if let Some(former) = self.reserve.replace(session) {
             net.end_session(former);
         }
-        self.step(twinfeed_writer::Input::ReserveConnected, net);
+        self.step(twinfeed_writer::WriterInput::ReserveConnected, net);
     }
 
     fn receive_from_standby(&mut self, session: u64, stream: StreamNo, message: StandbyMessage, net: &mut Net) {
@@ -544,7 +552,7 @@ impl Writer {
                 net.end_session(former);
             }
             let node = net.sessions.get(&session).map_or(0, |session| session.standby.node as u64);
-            self.step(twinfeed_writer::Input::StandbyConnected { node }, net);
+            self.step(twinfeed_writer::WriterInput::StandbyConnected { node }, net);
         }
         if self.session != Some(session) || self.is_draining {
             return;
@@ -556,19 +564,19 @@ impl Writer {
             self.frames_of.insert(stream, *subscription);
         }
         let message = self.lies.entry(stream).or_insert_with(|| RelayBugs::new(self.bug)).owner_receives(message);
-        self.step(twinfeed_writer::Input::FromStandby { stream: StreamId(identity(stream)), message }, net);
+        self.step(twinfeed_writer::WriterInput::FromStandby { stream: StreamId(identity(stream)), message }, net);
     }
 
     fn receive_from_owner(&mut self, stream: StreamNo, message: OwnerMessage, net: &mut Net) {
         self.stood = true;
         let message = self.lies.entry(stream).or_insert_with(|| RelayBugs::new(self.bug)).standby_receives(message);
-        self.step(twinfeed_writer::Input::FromOwner { stream: StreamId(identity(stream)), message }, net);
+        self.step(twinfeed_writer::WriterInput::FromOwner { stream: StreamId(identity(stream)), message }, net);
     }
 
     fn session_ended(&mut self, net: &mut Net) {
         self.session = None;
         let stands = self.stands();
-        self.step(twinfeed_writer::Input::RelayEnded, net);
+        self.step(twinfeed_writer::WriterInput::RelayEnded, net);
         if stands && self.bug == Bug::SelfPromotion && self.stood {
             self.promoted_itself = true;
             let epoch = self.epoch;
@@ -582,13 +590,13 @@ impl Writer {
     pub(crate) fn forget_standby(&mut self, stream: StreamNo, net: &mut Net) {
         if let (Some(_), Some(&subscription)) = (self.session, self.frames_of.get(&stream)) {
             let message = StandbyMessage::Frames { subscription, first_index: u64::MAX / 2, frames: Vec::new() };
-            self.step(twinfeed_writer::Input::FromStandby { stream: StreamId(identity(stream)), message }, net);
+            self.step(twinfeed_writer::WriterInput::FromStandby { stream: StreamId(identity(stream)), message }, net);
         }
     }
 }
 
-fn settings(actor: Actor, stream: StreamNo, since: u64, setup: &WriterSetup) -> StreamSettings {
-    StreamSettings {
+fn settings(actor: Actor, stream: StreamNo, since: u64, setup: &WriterSetup) -> StreamConfig {
+    StreamConfig {
         connector: format!("c{stream}"),
         topic: "t".to_owned(),
         stream: StreamId(identity(stream)),
@@ -603,12 +611,21 @@ fn settings(actor: Actor, stream: StreamNo, since: u64, setup: &WriterSetup) -> 
         },
         merge: setup.options.clone(),
         commit_interval_us: None,
-        order: OrderSettings::default(),
+        order: SequenceWaits::default(),
         behind_ms_max: 5_000,
         age_ms_max: 0,
         buffer_bytes_max: setup.buffer_bytes_max,
         when_full: twinfeed_writer::WhenFull::DropOldest,
         tells_gaps: false,
+        has_history: false,
+        partitions: None,
+        symbols: Vec::new(),
+        symbol: None,
+        event_times: None,
+        cursor: None,
+        archive: None,
+        books: None,
+        refresh: None,
     }
 }
 

@@ -2,22 +2,17 @@
 //!
 //! Kafka is well-behaved here and the leader is always right; `fencing_simulation` covers the opposite.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use twinfeed_dedup::{
     Distinct, Fingerprint, MergeOptions, MessageIdentity, Predecessor, RecordId, SequenceFields, SubscriptionId,
     TailRecord,
 };
 use twinfeed_writer::{
-    AssignedRole, CommittedBatch, ConnectionSnapshot, Epoch, Fact, InitPlan, Input, Now, OrderSettings, Output,
-    RelayMessage, Relayed, StreamId, StreamSettings, StreamTopicState, TailFrom, TickSnapshot, TopicLookups, WhenFull,
-    Writer,
-    completeness::{BatchCompleteness, ReportedGap},
-    event::Event,
-    feed_lag::EventTimeReader,
-    frame::FeedEvent,
-    record::OutRecord,
-    report::WriterReport,
+    AssignedRole, CommittedBatch, ConnectionSlot, ConnectionSnapshot, Epoch, InitPlan, Now, PeerMessage, SequenceWaits,
+    StreamBatch, StreamConfig, StreamId, StreamTopicState, TailFrom, TickSnapshot, TopicEvidence, TopicLookups,
+    WhenFull, Writer, WriterInput, WriterOutput, completeness::ReportedGap, event::Event, feed_lag::EventTimeReader,
+    frame::SubscriptionEvent, record::OutRecord, report::WriterReport,
 };
 
 use crate::{
@@ -42,7 +37,7 @@ pub(crate) enum Step {
     /// A step of one incarnation of a node.
     Node(usize, u64, NodeStep),
     Dial,
-    Relayed(u64, usize, Relayed),
+    Relayed(u64, usize, PeerMessage),
 }
 
 #[derive(Debug)]
@@ -51,7 +46,7 @@ pub(crate) enum NodeStep {
     Look,
     Cut,
     Open(InitPlan),
-    Commit(u64, Vec<Arc<Vec<OutRecord>>>, BatchCompleteness),
+    Commit(u64, Vec<StreamBatch>),
 }
 
 #[derive(Debug, Default)]
@@ -62,6 +57,7 @@ pub(crate) struct Node {
     /// The producer that the node initialised last.
     producer: u64,
     is_cut_planned: bool,
+    is_ping_requested: bool,
 }
 
 pub(crate) struct Cluster {
@@ -154,7 +150,7 @@ impl Cluster {
             );
             merge.distinct = Distinct::Numbered;
         }
-        let settings = StreamSettings {
+        let settings = StreamConfig {
             connector: "feed".to_owned(),
             topic: "feed".to_owned(),
             feeds: self.feeds,
@@ -164,21 +160,27 @@ impl Cluster {
             revision: 1,
             identity,
             merge,
-            order: OrderSettings { holdback_ms: 0, lost_wait_ms: 5_000, backfills: false },
+            order: SequenceWaits { holdback_ms: 0, lost_wait_ms: 5_000 },
             commit_interval_us: Some(20_000),
             behind_ms_max: 5_000,
             age_ms_max: 0,
             buffer_bytes_max: 1 << 28,
             when_full: WhenFull::DropOldest,
             tells_gaps: false,
+            has_history: false,
+            partitions: None,
+            symbols: Vec::new(),
+            symbol: None,
+            event_times: self.server.feed.has_timestamps.then(|| EventTimeReader::new(published_ms)),
+            cursor: None,
+            archive: None,
+            books: None,
+            refresh: None,
         };
-        self.nodes[node].writer = Some(Writer::new([settings], self.prng.next()).with_marks());
+        self.nodes[node].writer = Some(Writer::with_streams([settings], self.prng.next()).with_marks());
         #[cfg(feature = "faults")]
         if let Some(writer) = &mut self.nodes[node].writer {
             writer.experiment(self.experiment);
-        }
-        if self.server.feed.has_timestamps {
-            self.learn(node, Fact::EventTimes { stream: STREAM, reader: Some(EventTimeReader::new(published_ms)) });
         }
         self.assume(node);
         self.plan(node, 0, NodeStep::Connect);
@@ -239,7 +241,7 @@ impl Cluster {
 
     pub(crate) fn break_relay(&mut self) {
         if std::mem::take(&mut self.session.1) {
-            (0..2).for_each(|node| self.give(node, Input::RelayEnded));
+            (0..2).for_each(|node| self.give(node, WriterInput::RelayEnded));
         }
     }
 
@@ -349,14 +351,9 @@ impl Cluster {
             }
             Step::Dial => self.dial(),
             Step::Relayed(session, to, message) if self.session == (session, true) => match message {
-                Relayed::Message(RelayMessage::ToStandby(stream, message)) => {
-                    self.give(to, Input::FromOwner { stream, message })
-                }
-                Relayed::Message(RelayMessage::ToOwner(stream, message)) => {
-                    self.give(to, Input::FromStandby { stream, message })
-                }
-                Relayed::Ledger(stream, body) => self.learn(to, Fact::Relayed { stream, body }),
-                other => panic!("the relay cannot carry {other:?}"),
+                PeerMessage::ToStandby(stream, message) => self.give(to, WriterInput::FromOwner { stream, message }),
+                PeerMessage::ToOwner(stream, message) => self.give(to, WriterInput::FromStandby { stream, message }),
+                PeerMessage::Ledger(stream, body) => self.give(to, WriterInput::Ledger { stream, body }),
             },
             Step::Publish | Step::Node(..) | Step::Relayed(..) => {}
         }
@@ -370,26 +367,27 @@ impl Cluster {
                 let mut snapshot = ConnectionSnapshot::default();
                 snapshot.subscription.connected = self.nodes[node].socket.is_some();
                 let lines = vec![(STREAM, snapshot)];
-                self.give(node, Input::Look(TickSnapshot { kafka_connected: true, lines }));
+                self.give(node, WriterInput::Look(TickSnapshot { kafka_connected: true, lines }));
                 self.audit(node);
-                let requests = self.nodes[node].writer.as_mut().map(Writer::take_ping_requests).unwrap_or_default();
-                self.check_connection(node, !requests.is_empty());
+                let is_ping_requested = std::mem::take(&mut self.nodes[node].is_ping_requested);
+                self.check_connection(node, is_ping_requested);
                 self.plan(node, TICK_US, NodeStep::Look);
             }
             NodeStep::Cut => {
                 self.nodes[node].is_cut_planned = false;
-                self.give(node, Input::Cut);
+                self.give(node, WriterInput::Cut);
             }
             NodeStep::Open(plan) if plan.epoch == Epoch(self.epoch) => self.open(node, &plan),
-            NodeStep::Commit(producer, batch, completeness) if producer == self.producer => {
+            NodeStep::Commit(producer, batch) if producer == self.producer => {
+                let completeness = batch.first().map(|batch| batch.completeness.clone()).unwrap_or_default();
                 if self.claims.last().is_none_or(|(_, through_ms)| *through_ms < completeness.complete_through_ms) {
                     self.claims.push((self.topic.len(), completeness.complete_through_ms));
                 }
                 self.recorded_gaps.extend(completeness.new_gaps);
-                for record in batch.iter().flat_map(|records| records.iter()) {
+                for record in batch.iter().flat_map(|batch| batch.records.iter()) {
                     self.trace(|| format!("n{node} writes {}", String::from_utf8_lossy(&record.payload)));
                 }
-                self.topic.extend(batch.iter().flat_map(|records| records.iter().cloned()));
+                self.topic.extend(batch.iter().flat_map(|batch| batch.records.iter().cloned()));
                 let next_offsets = vec![(STREAM, vec![(0, self.topic.len() as i64)])];
                 let recycle = false;
                 let unwritten = Vec::new();
@@ -402,7 +400,7 @@ impl Cluster {
                     unwritten,
                 };
                 if self.nodes[node].producer == producer {
-                    self.give(node, Input::Written(Ok(done)));
+                    self.give(node, WriterInput::Written(Ok(done)));
                 }
             }
             NodeStep::Open(_) | NodeStep::Commit(..) => {}
@@ -439,9 +437,10 @@ impl Cluster {
         let last_received_at_ms = self.topic[self.log_start..].last().map(|record| record.received_at_ns / 1_000_000);
         let found = StreamTopicState { tail: tail.collect(), offsets, last_received_at_ms, payload_bytes_max: 1 << 20 };
         if let Some((_, at_ms)) = self.claims.last().copied().filter(|_| from.max(self.log_start) < end) {
-            self.learn(node, Fact::TopicCompleteThrough { stream: STREAM, at_ms });
+            let found = Box::new(TopicEvidence { complete_through_ms: at_ms, ..TopicEvidence::default() });
+            self.give(node, WriterInput::Evidence { stream: STREAM, found });
         }
-        self.give(node, Input::Opened(Ok(TopicLookups { streams: vec![(STREAM, Ok(found))] })));
+        self.give(node, WriterInput::Opened(Ok(TopicLookups { streams: vec![(STREAM, Ok(found))] })));
     }
 
     fn dial(&mut self) {
@@ -453,8 +452,8 @@ impl Cluster {
             && self.nodes[standby].writer.as_ref().is_some_and(|writer| writer.accepts_owner(epoch))
         {
             self.session = (self.session.0 + 1, true);
-            self.give(self.owner, Input::StandbyConnected { node: standby as u64 });
-            self.give(standby, Input::OwnerConnected { in_reserve: false });
+            self.give(self.owner, WriterInput::StandbyConnected { node: standby as u64 });
+            self.give(standby, WriterInput::OwnerConnected { in_reserve: false });
         }
         self.agenda.enter(self.now_us + 40_000, Step::Dial);
     }
@@ -462,11 +461,11 @@ impl Cluster {
     fn assume(&mut self, node: usize) {
         let epoch = Epoch(self.epoch);
         if self.epoch > 1 {
-            self.give(node, Input::Resumes { stream: STREAM, since_ms: START_MS });
+            self.give(node, WriterInput::Resumes { stream: STREAM, since_ms: START_MS });
         }
         self.give(
             node,
-            Input::Assume(if node == self.owner {
+            WriterInput::Assume(if node == self.owner {
                 AssignedRole::Owner { epoch }
             } else {
                 AssignedRole::Standby { epoch }
@@ -474,43 +473,34 @@ impl Cluster {
         );
     }
 
-    pub(crate) fn feed(&mut self, node: usize, event: FeedEvent) {
-        self.give(node, Input::Fed { stream: STREAM, event });
+    pub(crate) fn feed(&mut self, node: usize, event: SubscriptionEvent) {
+        self.give(node, WriterInput::Fed { stream: STREAM, slot: ConnectionSlot::Primary, event });
     }
 
     pub(crate) fn now(&self) -> Now {
         Now { us: self.now_us + 1_000_000, wall_ns: (START_MS * 1_000 + self.now_us) * 1_000 }
     }
 
-    pub(crate) fn give(&mut self, node: usize, input: Input) {
+    pub(crate) fn give(&mut self, node: usize, input: WriterInput) {
         let now = self.now();
         let Some(writer) = &mut self.nodes[node].writer else { return };
-        let outputs = writer.step(input, now);
+        let outputs = writer.handle(input, now);
         self.execute(node, outputs);
     }
 
-    pub(crate) fn learn(&mut self, node: usize, fact: Fact) {
-        let now = self.now();
-        let Some(writer) = &mut self.nodes[node].writer else { return };
-        let outputs = writer.learn(fact, now);
-        self.execute(node, outputs);
-    }
-
-    fn execute(&mut self, node: usize, outputs: Vec<Output>) {
+    fn execute(&mut self, node: usize, outputs: Vec<WriterOutput>) {
         let now = self.now();
         for output in outputs {
             match output {
-                Output::Open(plan) => self.plan(node, 30_000, NodeStep::Open(plan)),
-                Output::Write(batch) => {
-                    let writer = self.nodes[node].writer.as_ref();
-                    let completeness =
-                        writer.and_then(|writer| writer.batch_completeness(STREAM)).cloned().unwrap_or_default();
-                    self.plan(node, 5_000, NodeStep::Commit(self.nodes[node].producer, batch, completeness));
+                WriterOutput::Open(plan) => self.plan(node, 30_000, NodeStep::Open(plan)),
+                WriterOutput::Write(batch) => {
+                    self.plan(node, 5_000, NodeStep::Commit(self.nodes[node].producer, batch))
                 }
-                Output::Close => self.nodes[node].producer = 0,
-                Output::EndRelay => self.break_relay(),
-                Output::Reconnect { .. } => self.disconnect(node),
-                Output::Event(event) => {
+                WriterOutput::Ping { .. } => self.nodes[node].is_ping_requested = true,
+                WriterOutput::Close => self.nodes[node].producer = 0,
+                WriterOutput::EndRelay => self.break_relay(),
+                WriterOutput::Reconnect { .. } => self.disconnect(node),
+                WriterOutput::Event(event) => {
                     self.note(|| format!("n{node} {}: {}", event.kind, event.message));
                     self.events.push(event);
                 }
@@ -518,7 +508,7 @@ impl Cluster {
             }
         }
         let Some(writer) = &mut self.nodes[node].writer else { return };
-        while let Some(message) = self.session.1.then(|| writer.next_relayed()).flatten() {
+        while let Some(message) = self.session.1.then(|| writer.next_for_peer()).flatten() {
             self.agenda.enter(self.now_us + 1_000, Step::Relayed(self.session.0, 1 - node, message));
         }
         if let Some(at_us) = writer.flush_at_us()

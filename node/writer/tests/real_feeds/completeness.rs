@@ -1,6 +1,6 @@
 //! Named inputs in which elapsed time or the look of a message suggests the wrong thing, and only marks tell the truth.
 
-use twinfeed_writer::{Fact, Input};
+use twinfeed_writer::WriterInput;
 
 use crate::{
     cluster::{Cluster, STREAM},
@@ -129,8 +129,8 @@ fn symbols_that_each_connection_delays_differently_are_aligned() {
 fn a_symbol_that_is_added_to_a_slow_book_starts_with_its_snapshot() {
     let mut cluster = redundant(Feed { content: Content::Book, ..Feed::plain(0.2) }, 0);
     cluster.run_ms(30_000);
-    cluster.give(0, Input::Resubscribes(STREAM));
-    cluster.learn(0, Fact::NamesAdded { stream: STREAM, names: vec!["ETH".to_owned()] });
+    cluster.give(0, WriterInput::Resubscribes(STREAM));
+    cluster.give(0, WriterInput::NamesAdded { stream: STREAM, names: vec!["ETH".to_owned()] });
     cluster.disconnect(1);
     cluster.run_ms(250);
     let added = [r#"{"type":"snapshot","book":"ETH","id":0}"#, r#"{"type":"update","book":"ETH","id":1}"#];
@@ -151,8 +151,8 @@ fn an_added_symbol_starts_with_its_snapshot_if_the_standby_applies_the_change_fi
     let added = [r#"{"type":"snapshot","book":"ETH","id":0}"#, r#"{"type":"update","book":"ETH","id":1}"#];
     cluster.send_to(1, added[0]);
     cluster.run_ms(500);
-    cluster.give(0, Input::Resubscribes(STREAM));
-    cluster.learn(0, Fact::NamesAdded { stream: STREAM, names: vec!["ETH".to_owned()] });
+    cluster.give(0, WriterInput::Resubscribes(STREAM));
+    cluster.give(0, WriterInput::NamesAdded { stream: STREAM, names: vec!["ETH".to_owned()] });
     cluster.send_to(1, added[1]);
     cluster.run_ms(30_000);
     assert_exact(&mut cluster);

@@ -2,13 +2,12 @@
 
 use bytes::Bytes;
 use twinfeed_writer::{
-    Fact,
-    frame::{EndKind, FeedEvent, Frame, FrameKind},
+    frame::{EndKind, Frame, FrameKind, SubscriptionEvent},
     marks::{Confirmation, Mark, MarkSource},
 };
 
 use crate::{
-    cluster::{Cluster, NodeStep, STREAM, Step},
+    cluster::{Cluster, NodeStep, Step},
     server::{Connection, Health, Message, Overload},
 };
 
@@ -64,7 +63,7 @@ impl Cluster {
         let socket = self.prng.next() >> 20 | 1;
         self.accept(node, socket, None);
         self.nodes[node].socket = Some(socket);
-        self.feed(node, FeedEvent::Opened { subscription: socket, connect_ms: 1 });
+        self.feed(node, SubscriptionEvent::Opened { subscription: socket, connect_ms: 1 });
         self.begin_subscribing(socket);
     }
 
@@ -81,9 +80,12 @@ impl Cluster {
         self.run_ms(round_trip_ms);
 
         self.server.connections.remove(&old);
-        self.feed(node, FeedEvent::Closed { subscription: old, kind: EndKind::Restart, reason: "replaced".to_owned() });
+        self.feed(
+            node,
+            SubscriptionEvent::Closed { subscription: old, kind: EndKind::Restart, reason: "replaced".to_owned() },
+        );
         self.nodes[node].socket = Some(subscription);
-        self.feed(node, FeedEvent::Opened { subscription, connect_ms: (self.now_us - dialed_us) / 1_000 });
+        self.feed(node, SubscriptionEvent::Opened { subscription, connect_ms: (self.now_us - dialed_us) / 1_000 });
         for read in self.connection_of(node).and_then(|it| it.client.set_aside.take()).unwrap_or_default() {
             self.forward(node, subscription, read);
         }
@@ -124,7 +126,10 @@ impl Cluster {
     pub(crate) fn disconnect(&mut self, node: usize) {
         let Some(subscription) = self.nodes[node].socket.take() else { return };
         self.server.connections.remove(&subscription);
-        self.feed(node, FeedEvent::Closed { subscription, kind: EndKind::Restart, reason: "closed".to_owned() });
+        self.feed(
+            node,
+            SubscriptionEvent::Closed { subscription, kind: EndKind::Restart, reason: "closed".to_owned() },
+        );
         self.plan(node, RECONNECT_US, NodeStep::Connect);
     }
 
@@ -304,11 +309,11 @@ impl Cluster {
         match read {
             Read::Frame(frame) => {
                 self.trace(|| format!("n{node} receives {}", String::from_utf8_lossy(&frame.payload)));
-                self.feed(node, FeedEvent::Frames { subscription, frames: vec![frame] });
+                self.feed(node, SubscriptionEvent::Frames { subscription, frames: vec![frame] });
             }
             Read::Mark(mark) => {
                 self.trace(|| format!("n{node} marks {mark:?}"));
-                self.learn(node, Fact::Marked { stream: STREAM, subscription, mark });
+                self.feed(node, SubscriptionEvent::Marked { subscription, mark });
             }
         }
     }

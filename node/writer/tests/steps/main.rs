@@ -1,4 +1,5 @@
 //! Step-by-step tests of the writer, mostly with one stream.
+#![allow(deprecated, reason = "these tests use the released interface, and so test its adapters too")]
 
 mod batch_size;
 mod defaults;

@@ -4,7 +4,7 @@
 //! Events keep their order however long they are queued, as in `node/websocket/src/session.rs` and `pipeline/actor.rs`.
 
 use bytes::Bytes;
-use twinfeed_writer::frame::{EndKind, FeedEvent, Frame, FrameKind};
+use twinfeed_writer::frame::{EndKind, Frame, FrameKind, SubscriptionEvent};
 use twinfeed_writer::{ConnectionSnapshot, StreamId};
 
 use super::{Bug, Writer, identity};
@@ -93,7 +93,7 @@ impl Writer {
     pub(crate) fn connected(&mut self, stream: StreamNo, socket: u64, net: &mut Net) {
         let Some(line) = self.line(stream) else { return };
         line.socket = Some(socket);
-        self.fed(stream, FeedEvent::Opened { subscription: socket, connect_ms: 1 }, net);
+        self.fed(stream, SubscriptionEvent::Opened { subscription: socket, connect_ms: 1 }, net);
     }
 
     /// Drops the connection and schedules a reconnect.
@@ -118,20 +118,20 @@ impl Writer {
         let kind = EndKind::Connect;
         let attempt = 1;
         let retry_in_ms = 50;
-        self.fed(stream, FeedEvent::ConnectFailed { kind, reason, attempt, retry_in_ms }, net);
+        self.fed(stream, SubscriptionEvent::ConnectFailed { kind, reason, attempt, retry_in_ms }, net);
         net.after_ms((0.0, 100.0), Event::To(self.actor, Input::GiveUp { stream }));
     }
 
     pub(super) fn give_up(&mut self, stream: StreamNo, net: &mut Net) {
         if !self.is_draining && self.has_given_up(stream) {
-            self.fed(stream, FeedEvent::GaveUp { reason: "its attempts are used up".to_owned() }, net);
+            self.fed(stream, SubscriptionEvent::GaveUp { reason: "its attempts are used up".to_owned() }, net);
         }
     }
 
     fn lose_connection(&mut self, stream: StreamNo, net: &mut Net) -> bool {
         let Some(subscription) = self.line(stream).and_then(|line| line.socket.take()) else { return false };
         let reason = "the server closed the connection".to_owned();
-        self.fed(stream, FeedEvent::Closed { subscription, kind: EndKind::Closed, reason }, net);
+        self.fed(stream, SubscriptionEvent::Closed { subscription, kind: EndKind::Closed, reason }, net);
         true
     }
 
@@ -141,13 +141,13 @@ impl Writer {
             return;
         }
         let frames = vec![Frame { kind: FrameKind::Text, payload, received_at_ns: net.now_us * 1_000 }];
-        self.fed(stream, FeedEvent::Frames { subscription, frames }, net);
+        self.fed(stream, SubscriptionEvent::Frames { subscription, frames }, net);
     }
 
     /// Delivers a session event to the writer, through the inbox if the writer is paced.
-    fn fed(&mut self, stream: StreamNo, event: FeedEvent, net: &mut Net) {
+    fn fed(&mut self, stream: StreamNo, event: SubscriptionEvent, net: &mut Net) {
         let Some(line) = self.line(stream) else { return };
-        line.is_reported &= matches!(event, FeedEvent::Frames { .. });
+        line.is_reported &= matches!(event, SubscriptionEvent::Frames { .. });
         let Some(pace) = line.pace else { return self.take(stream, event, net) };
         line.inbox.push(event);
         if !line.is_taking {
@@ -169,11 +169,18 @@ impl Writer {
         }
     }
 
-    fn take(&mut self, stream: StreamNo, event: FeedEvent, net: &mut Net) {
+    fn take(&mut self, stream: StreamNo, event: SubscriptionEvent, net: &mut Net) {
         if let Some(line) = self.line(stream) {
-            line.is_known_ended |= matches!(event, FeedEvent::GaveUp { .. });
+            line.is_known_ended |= matches!(event, SubscriptionEvent::GaveUp { .. });
         }
-        self.step(twinfeed_writer::Input::Fed { stream: StreamId(identity(stream)), event }, net);
+        self.step(
+            twinfeed_writer::WriterInput::Fed {
+                stream: StreamId(identity(stream)),
+                slot: twinfeed_writer::ConnectionSlot::Primary,
+                event,
+            },
+            net,
+        );
     }
 
     fn line(&mut self, stream: StreamNo) -> Option<&mut SimulatedSubscription> {

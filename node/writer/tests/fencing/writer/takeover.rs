@@ -149,7 +149,7 @@ impl Writer {
 
     fn fail(&mut self, error: ProducerInitError, net: &mut Net) {
         self.sequence = None;
-        self.step(twinfeed_writer::Input::Opened(Err(error)), net);
+        self.step(twinfeed_writer::WriterInput::Opened(Err(error)), net);
     }
 
     pub(super) fn find(&mut self, plans: Vec<LookupPlan>, net: &mut Net) {
@@ -157,7 +157,7 @@ impl Writer {
             let blind =
                 |plan: &LookupPlan| self.in_topic(plan, &[], &Ends { next_offset: 0, written: Vec::new() }, true);
             let streams = plans.iter().map(blind).collect();
-            return self.step(twinfeed_writer::Input::Found(TopicLookups { streams }), net);
+            return self.step(twinfeed_writer::WriterInput::Found(TopicLookups { streams }), net);
         }
         let lookup = self.lookup(plans, net);
         self.findings.push(lookup);
@@ -267,7 +267,7 @@ impl Writer {
             if lookup.ahead.is_empty() {
                 self.findings.remove(position);
             }
-            return self.step(twinfeed_writer::Input::Found(TopicLookups { streams }), net);
+            return self.step(twinfeed_writer::WriterInput::Found(TopicLookups { streams }), net);
         }
         if let Some(lookup) = self.sequence.as_mut().and_then(|sequence| sequence.lookup.as_mut()) {
             lookup.ahead.remove(&partition);
@@ -293,7 +293,7 @@ impl Writer {
             }
         }
         let streams = sequence.lookup.map(|lookup| lookup.found).unwrap_or_default();
-        self.step(twinfeed_writer::Input::Opened(Ok(TopicLookups { streams })), net);
+        self.step(twinfeed_writer::WriterInput::Opened(Ok(TopicLookups { streams })), net);
         net.reach(self.actor, Step::Live);
     }
 
