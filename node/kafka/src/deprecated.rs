@@ -6,7 +6,53 @@ use tokio::sync::oneshot;
 
 use crate::kafka::{Error, StreamTail, Target};
 
+pub(crate) mod coverage {
+    use std::{collections::BTreeMap, ops::Range};
+
+    use twinfeed_writer::{completeness::ReportedGap, history::History};
+
+    use crate::coverage::{Evidence, PartitionHistory, PeriodState, Question};
+
+    /// A period in Unix milliseconds.
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    #[non_exhaustive]
+    pub struct Period {
+        pub from_ms: u64,
+        pub to_ms: u64,
+        pub state: PeriodState,
+        /// For a gap, the offset of the first record that reports it, by topic and partition.
+        pub offsets: BTreeMap<(String, i32), i64>,
+    }
+
+    /// Returns the periods of `window`, ordered by their start. Gaps keep their full bounds, and those of different causes
+    /// may overlap. `may_lack_records` says that compaction may have removed every record that reported a gap.
+    #[deprecated(note = "it ignores the checkpoints; use the admin API")]
+    pub fn timeline(partitions: &[PartitionHistory], window: Range<u64>, may_lack_records: bool) -> Vec<Period> {
+        let evidence = Evidence::of(partitions, None, may_lack_records, u64::MAX);
+        let rows = Question { window, now_ms: u64::MAX, ..Question::default() }.rows(History::default(), &evidence, 0);
+        rows.into_iter()
+            .map(|it| Period { from_ms: it.from_ms, to_ms: it.to_ms, state: it.state, offsets: it.offsets })
+            .collect()
+    }
+
+    /// Returns the gaps that have not been withdrawn, with the bounds by which they can be. Adjacent ones are not merged.
+    #[deprecated(note = "it ignores the checkpoints; use the admin API")]
+    pub fn open_gaps(partitions: &[PartitionHistory]) -> Vec<ReportedGap> {
+        let open = Evidence::of(partitions, None, false, u64::MAX).listed.into_iter().filter(|gap| !gap.filled);
+        open.map(|gap| ReportedGap::new(gap.from_ms, gap.to_ms, gap.cause)).collect()
+    }
+}
+
 pub(crate) mod kafka {
+    use std::{ops::ControlFlow, time::Instant};
+
+    use tokio_util::sync::CancellationToken;
+
+    use crate::{
+        coverage::PartitionHistory,
+        kafka::{Error, HistoryReader, HistoryScope, Options, ScanStart},
+    };
+
     #[deprecated(note = "renamed to `InitCause`")]
     pub use crate::kafka::InitCause as Cause;
     #[deprecated(note = "renamed to `SequenceCoverage`")]
@@ -30,6 +76,83 @@ pub(crate) mod kafka {
         pub complete_through_ms: u64,
         /// The epoch, sequence and cursor of the records from which a feed can resume.
         pub cursors: Vec<((u64, u64), String)>,
+    }
+
+    /// What a stream's topics say about its completeness.
+    #[non_exhaustive]
+    pub struct StreamHistory {
+        pub partitions: Vec<PartitionHistory>,
+        /// One of the topics is known to be compacted.
+        pub is_compacted: bool,
+    }
+
+    /// Searches the partitions of a stream. It fails unless all are searched before the deadline.
+    #[deprecated(note = "it ignores the checkpoints; use the admin API")]
+    pub fn read_history(
+        options: &Options,
+        scope: &HistoryScope,
+        deadline: Instant,
+        cancel: &CancellationToken,
+    ) -> Result<StreamHistory, Error> {
+        let client = options.reader()?;
+        let reader = HistoryReader::new(&client, options, scope, deadline, cancel);
+        let extents = reader.extents()?;
+        let partitions = reader.search(&reader.starting_at(&extents, None))?;
+        Ok(StreamHistory { partitions, is_compacted: reader.is_compacted(&extents) })
+    }
+
+    /// One record of the stream.
+    #[derive(Debug, Clone, Copy)]
+    pub struct ScannedRecord<'a> {
+        pub fingerprint: u128,
+        /// A subscription has delivered it. Otherwise it is backfilled, a snapshot or a notice.
+        pub is_delivered: bool,
+        pub received_ms: u64,
+        /// Its epoch had reported a gap when it was written, or the header does not say.
+        pub may_follow_gap: bool,
+        pub cursor: Option<&'a str>,
+        pub value: &'a [u8],
+    }
+
+    /// The part of each partition to read.
+    #[derive(Debug, Clone, Copy)]
+    pub struct ScanRange {
+        /// Reading begins no later than at the first record that was received at this time.
+        pub from_ms: u64,
+        /// The number of offsets to read before that record.
+        pub look_back: i64,
+        /// Reading ends at the first record that was received later.
+        pub until_ms: u64,
+    }
+
+    /// Passes the stream's records to `visit`, one partition after the other. They include all that were committed before the
+    /// call, even if another producer's open transaction hides them at first.
+    #[deprecated(note = "read the topics with a Kafka consumer, and the header with `record::Stamp`")]
+    pub fn scan_records(
+        options: &Options,
+        scope: &HistoryScope,
+        range: ScanRange,
+        deadline: Instant,
+        cancel: &CancellationToken,
+        visit: &mut dyn FnMut(ScannedRecord<'_>),
+    ) -> Result<(), Error> {
+        let client = options.reader()?;
+        let reader = HistoryReader::new(&client, options, scope, deadline, cancel);
+        let start = ScanStart { from_ms: range.from_ms, look_back: range.look_back, offsets: None };
+        reader.scan(&reader.settled_extents()?, start, &mut |record, gap_count| {
+            if record.received_ms > range.until_ms {
+                return ControlFlow::Break(());
+            }
+            visit(ScannedRecord {
+                fingerprint: record.fingerprint,
+                is_delivered: record.is_delivered,
+                received_ms: record.received_ms,
+                may_follow_gap: gap_count != Some(0),
+                cursor: record.cursor,
+                value: record.value,
+            });
+            ControlFlow::Continue(())
+        })
     }
 }
 

@@ -1,14 +1,22 @@
 //! The ledger of a stream's completeness as its records carry it (docs/coverage.md). Pure.
 //!
 //! `gap_log` decides which gaps a partition's next record lists. `search` finds those records again without reading a
-//! whole partition, and `timeline` turns them into complete periods and gaps.
+//! whole partition, `reports` collects their gaps, and `evidence` decides what they prove. `table` combines that with the
+//! checkpoints.
 
+mod evidence;
 mod gap_log;
+mod reports;
 mod search;
-mod timeline;
+mod table;
 
+pub use crate::deprecated::coverage::*;
+pub(crate) use evidence::{Evidence, baseline};
 pub use gap_log::GapLog;
 pub(crate) use gap_log::{GAP_HEADER, GapEntry};
 pub use search::LOOK_BACK_MS;
-pub(crate) use search::{LedgerRecord, PartitionHistory, search};
-pub use timeline::{Period, PeriodState, open_gaps, timeline};
+pub(crate) use search::{LedgerRecord, PartitionHistory, SHORT_RANGE_OFFSETS, search};
+pub use table::PeriodState;
+#[doc(hidden)]
+pub use table::{Coverage, CoverageRow, UnknownReason};
+pub(crate) use table::{Question, SILENCE_MS, written_ms};

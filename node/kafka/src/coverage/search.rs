@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::GapEntry;
 
 /// A range of at most this many offsets is read whole, because that takes about as long as one request.
-const SHORT_RANGE_OFFSETS: i64 = 256;
+pub(crate) const SHORT_RANGE_OFFSETS: i64 = 256;
 /// The search ends at the first change that is this much older than the period in question. A gap can be reported with
 /// much older records, if those have waited for Kafka.
 pub const LOOK_BACK_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -16,7 +16,10 @@ pub const LOOK_BACK_MS: u64 = 24 * 60 * 60 * 1_000;
 pub(crate) struct LedgerRecord {
     pub(crate) offset: i64,
     pub(crate) epoch: u64,
+    pub(crate) sequence: u64,
     pub(crate) received_ms: u64,
+    /// A subscription has delivered it. Otherwise it is filled, a snapshot or a notice.
+    pub(crate) is_delivered: bool,
     /// `None` if the header is older than version 3.
     pub(crate) gap_count: Option<u32>,
     /// 0 if it is unknown.
@@ -29,10 +32,15 @@ impl LedgerRecord {
         self.epoch == other.epoch && self.gap_count == other.gap_count
     }
 
+    /// Returns the latest time that its writer's clock had shown. The bounds of a gap may have been widened beyond it.
+    pub(super) fn clock_ms(&self) -> u64 {
+        self.received_ms.max(self.complete_through_ms)
+    }
+
     /// Returns the latest time that had certainly passed when the record was written.
     pub(super) fn latest_ms(&self) -> u64 {
         let gap_ends = self.gaps.iter().map(|entry| entry.gap.to_ms);
-        gap_ends.fold(self.received_ms.max(self.complete_through_ms), u64::max)
+        gap_ends.fold(self.clock_ms(), u64::max)
     }
 }
 
@@ -64,7 +72,9 @@ pub struct PartitionHistory {
     /// In the order of their offsets.
     pub(super) changes: Vec<Change>,
     /// The stream's last record, if it has any.
-    pub(super) last: Option<LedgerRecord>,
+    pub(crate) last: Option<LedgerRecord>,
+    /// Records that the search should have considered may have been removed before it.
+    pub(crate) is_trimmed: bool,
 }
 
 /// Reads the stream's first records in a range of offsets, up to a number.
@@ -78,7 +88,8 @@ pub(crate) fn search<E>(
     since_ms: u64,
     read: &mut Read<'_, E>,
 ) -> Result<PartitionHistory, E> {
-    let mut history = PartitionHistory { topic: topic.to_owned(), partition, changes: Vec::new(), last: None };
+    let mut history =
+        PartitionHistory { topic: topic.to_owned(), partition, changes: Vec::new(), last: None, is_trimmed: false };
     let Some(first) = read(offsets.clone(), 1)?.pop() else { return Ok(history) };
     let last = last_record(&first, offsets.end, read)?;
     let mut search = Search { read, oldest_ms: since_ms.saturating_sub(LOOK_BACK_MS), changes: Vec::new() };
@@ -187,7 +198,16 @@ mod tests {
     fn record(offset: i64, epoch: u64, gap_count: u32) -> LedgerRecord {
         let received_ms = offset as u64 * 1_000;
         let complete_through_ms = received_ms / 10_000 * 10_000;
-        LedgerRecord { offset, epoch, received_ms, gap_count: Some(gap_count), complete_through_ms, gaps: Vec::new() }
+        LedgerRecord {
+            offset,
+            epoch,
+            sequence: offset as u64,
+            is_delivered: true,
+            received_ms,
+            gap_count: Some(gap_count),
+            complete_through_ms,
+            gaps: Vec::new(),
+        }
     }
 
     /// Searches a partition of a thousand million records, whose gap count rises at each of `rises`.

@@ -17,7 +17,7 @@ use super::{
     partition::{KafkaPartition, widen},
 };
 use rdkafka::{
-    ClientContext, Message as _,
+    ClientContext, Message as _, Timestamp,
     config::RDKafkaLogLevel,
     consumer::ConsumerContext,
     error::{KafkaError, RDKafkaErrorCode as Code},
@@ -85,6 +85,8 @@ pub(crate) struct DeliveryReports {
     pub(crate) forbidden: Vec<KafkaPartition>,
     /// Number of records without a report.
     pub(crate) missing: usize,
+    /// The broker's time in Unix milliseconds, if it has stamped the record that was reported last.
+    pub(crate) appended_ms: Option<u64>,
 }
 
 impl KafkaCallbacks {
@@ -171,6 +173,9 @@ impl ProducerContext for KafkaCallbacks {
         }
         reports.missing = reports.missing.saturating_sub(1);
         if reports.missing == 0 {
+            if let Ok(Timestamp::LogAppendTime(ms)) = result.as_ref().map(|message| message.timestamp()) {
+                reports.appended_ms = u64::try_from(ms).ok();
+            }
             self.settled.notify_all();
         }
     }

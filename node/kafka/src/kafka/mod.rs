@@ -2,8 +2,8 @@
 //! takeovers, and topic management. `pipeline` and `worker` call it; it knows nothing of Raft, streams or
 //! deduplication.
 //!
-//! Imports point downwards (`tests/layering.rs`): `producer` and `tail` use `topic`, `replicas`, `options` and `metadata`, in that
-//! order, and all of them use the remaining files.
+//! Imports point downwards (`tests/layering.rs`): `checkpoints` uses `producer` and `tail`. Those use `topic`, `replicas`,
+//! `options` and `metadata`, in that order, and all of them use the remaining files.
 //!
 //! It gives two guarantees. A write either returns `Committed`, or an error that states what may have happened to it.
 //! And a producer that was fenced, or whose outcome is unknown, never reopens itself.
@@ -11,6 +11,8 @@
 
 mod blocking;
 mod callbacks;
+#[doc(hidden)]
+pub mod checkpoints;
 mod connection;
 mod dry_run;
 mod error;
@@ -49,8 +51,7 @@ pub use properties::check_property;
 pub use record::OutRecord;
 #[doc(hidden)]
 pub use tail::StreamTail;
-pub use tail::{
-    HistoryScope, ScanRange, ScannedRecord, StreamLocation, Tail, TailReader, TailRecord, read_history, scan_records,
-};
+pub(crate) use tail::{HistoryReader, ScanStart};
+pub use tail::{HistoryScope, StreamLocation, Tail, TailReader, TailRecord};
 pub use tokens::{OAuthToken, TokenSource};
 pub use topic::{TopicInfo, check_keyless, ensure_any_topics, ensure_topics, existing_topics};

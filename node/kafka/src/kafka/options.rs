@@ -5,6 +5,7 @@
 //! is fixed here, and the pass-through accepts only properties that cannot affect them.
 
 use std::{
+    collections::BTreeSet,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -15,7 +16,7 @@ use twinfeed_model::{connector::Config, ids::ClusterId};
 use super::{
     connection::{Connection, keep_reconnect_backoff},
     error::{Error, rejected},
-    metadata::{SharedTopicClients, TopicClient, TopicLimits, TopicRules, Tuning},
+    metadata::{MetadataClient, SharedTopicClients, TopicClient, TopicLimits, TopicRules, Tuning},
     properties::{ALLOWED_FOR_PRODUCERS, check_property},
     record::FRAMING_BYTES_MAX,
 };
@@ -50,6 +51,8 @@ pub(crate) const LINGER_MS: u64 = 10;
 const STATISTICS_INTERVAL_MS: u64 = 1_000;
 /// Maximum size of a fetch response for all partitions of a broker, unless a single record is larger.
 const FETCH_BYTES: usize = 32 << 20;
+/// How long a reader relies on the cleanup policy that a topic has had.
+const POLICY_TTL: Duration = Duration::from_secs(10);
 
 /// Kafka connection options. Built by `config`; the same for all writers of a node.
 #[derive(Debug, Clone)]
@@ -85,6 +88,16 @@ impl Options {
     /// Returns the metadata client that is shared by all callers with the same connection settings.
     pub(crate) fn lookup(&self) -> Result<Arc<TopicClient>, Error> {
         self.topics.lookup(self.connection())
+    }
+
+    /// Creates a consumer with the configuration of [`Self::for_reader`].
+    pub(crate) fn reader(&self) -> Result<MetadataClient, Error> {
+        MetadataClient::create(self.connection(), self.for_reader())
+    }
+
+    /// Returns whether the reader of these options needs larger buffers than any other.
+    pub(crate) fn has_large_records(&self) -> bool {
+        self.client_bytes_max() > FETCH_BYTES
     }
 
     /// Creates options with the default values.
@@ -151,6 +164,14 @@ impl Options {
         if let Ok(lookup) = self.lookup() {
             self.topics.describe(&lookup, topics, Instant::now() + Duration::from_millis(self.topic_ms_max));
         }
+    }
+
+    /// Returns whether one of these topics is known to be compacted.
+    pub(crate) fn is_any_compacted<'a>(&self, topics: impl Iterator<Item = &'a str>) -> bool {
+        let topics: BTreeSet<&str> = topics.collect();
+        let is_outdated = |topic: &&str| !self.topics.limits(topic).is_newer_than(POLICY_TTL, Instant::now());
+        self.describe(&topics.iter().copied().filter(is_outdated).collect::<Vec<_>>());
+        topics.iter().any(|topic| self.topics.limits(topic).is_compacted())
     }
 
     pub(crate) fn is_compressed(&self) -> bool {

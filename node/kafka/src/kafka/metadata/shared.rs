@@ -6,9 +6,10 @@
 //! here blocks: callers have their own threads.
 
 use std::{
+    any::Any,
     collections::HashMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Arc, Mutex, MutexGuard, OnceLock},
     time::{Duration, Instant},
 };
 
@@ -44,6 +45,8 @@ pub struct SharedTopicClients {
     histories: Arc<Mutex<HashMap<String, ProducerHistory>>>,
     marker_latency: Arc<Mutex<MarkerLatency>>,
     tokens: Option<Arc<Tokens>>,
+    /// The clients of the checkpoint topic. Their module imports this one, so their type is not named here.
+    checkpoints: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
 
 /// A shared client, and the options that it was created from.
@@ -63,6 +66,10 @@ impl SharedTopicClients {
 
     pub(crate) fn tokens(&self) -> Option<&Arc<Tokens>> {
         self.tokens.as_ref()
+    }
+
+    pub(crate) fn checkpoints<T: Any + Default + Send + Sync>(&self) -> &T {
+        self.checkpoints.get_or_init(|| Box::new(T::default())).downcast_ref().expect("only one type is stored")
     }
 
     /// Returns the client for these settings, shared by all callers with the same ones.

@@ -17,7 +17,7 @@ use std::{
 };
 
 use tokio::sync::oneshot;
-use twinfeed_writer::{KafkaNotice, SkippedMessages, StreamId};
+use twinfeed_writer::{KafkaNotice, SkippedMessages, StreamId, completeness::ReportedGap};
 
 use super::{
     batch::Batch,
@@ -70,11 +70,15 @@ struct Outcome {
     /// The producer can write again.
     is_usable: bool,
     notices: Vec<KafkaNotice>,
+    flagged: Vec<Flagged>,
 }
+
+/// A stream, the entries that a record lists, and that record's partition number and offset.
+type Flagged = (u64, Vec<ReportedGap>, i32, i64);
 
 impl Outcome {
     fn failed(error: Error) -> Self {
-        Self { result: Err(error.into()), is_usable: false, notices: Vec::new() }
+        Self { result: Err(error.into()), is_usable: false, notices: Vec::new(), flagged: Vec::new() }
     }
 }
 
@@ -101,6 +105,7 @@ pub struct FencedProducer {
     /// future of a write can only learn its outcome from the tail.
     usable: bool,
     notices: Vec<KafkaNotice>,
+    flagged: Vec<Flagged>,
 }
 
 /// A committed transaction that is visible in the topics.
@@ -210,12 +215,19 @@ impl FencedProducer {
         });
         self.usable = outcome.is_usable;
         self.notices = outcome.notices;
+        self.flagged = outcome.flagged;
         outcome.result
     }
 
     /// Takes what the last write has shown besides its result.
     pub fn take_notices(&mut self) -> Vec<KafkaNotice> {
         std::mem::take(&mut self.notices)
+    }
+
+    /// Takes the records of the last commit that list gaps: the stream, the entries, the partition's number and the offset.
+    #[doc(hidden)]
+    pub fn take_flagged(&mut self) -> Vec<(u64, Vec<ReportedGap>, i32, i64)> {
+        std::mem::take(&mut self.flagged)
     }
 
     /// Returns whether the producer can write. It cannot after any Kafka error, a `recycle`, or a write whose future
@@ -249,7 +261,7 @@ impl WarmProducer {
         let (reply, opened) = oneshot::channel();
         self.commands.send(Command::Open(targets, reply)).map_err(|_| Error::Closed)?;
         opened.await.unwrap_or(Err(Error::Closed))?;
-        Ok(FencedProducer { commands: self.commands, usable: true, notices: Vec::new() })
+        Ok(FencedProducer { commands: self.commands, usable: true, notices: Vec::new(), flagged: Vec::new() })
     }
 }
 
@@ -542,13 +554,14 @@ fn serve(options: &Options, mut client: ProducerClient, inbox: &Receiver<Command
             // No transaction has begun, so the producer is still usable.
             nothing => {
                 let result = nothing.map(|ready| Committed::without_records(ready.unwritten));
-                drop(reply.send(Outcome { result, is_usable: true, notices: Vec::new() }));
+                drop(reply.send(Outcome { result, is_usable: true, notices: Vec::new(), flagged: Vec::new() }));
                 continue;
             }
         };
         let began = Instant::now();
         let written = client.write(&ready.batches, &ready.ledger_fields, commit_within);
         let mut notices = Vec::from_iter(client.take_throttled(began.elapsed()).then_some(KafkaNotice::Throttled));
+        let flagged = written.as_ref().map(|written| flagged(&ready, &ledgers, written)).unwrap_or_default();
         let result = written.map(|written| {
             notices.extend(losses(&ready.batches, &written));
             notices.append(&mut ready.notices);
@@ -561,7 +574,7 @@ fn serve(options: &Options, mut client: ProducerClient, inbox: &Receiver<Command
         };
         let left_open = result.as_ref().is_err_and(|failed| !unknown(failed));
         // A caller that has stopped waiting learns the outcome from the tail, like the next owner.
-        drop(reply.send(Outcome { result, is_usable, notices }));
+        drop(reply.send(Outcome { result, is_usable, notices, flagged }));
         if left_open {
             client.abandon();
         }
@@ -582,4 +595,15 @@ fn losses<'a>(batches: &'a [Batch], written: &'a Written) -> impl Iterator<Item 
             after_ms: 0,
         })
     })
+}
+
+/// Returns the first record of each batch that follows a gap.
+fn flagged(write: &PreparedWrite, ledgers: &Ledgers, written: &Written) -> Vec<Flagged> {
+    let batches = write.batches.iter().zip(&write.ledger_fields).zip(&written.spans);
+    let after_gaps = batches.filter(|((_, fields), _)| fields.is_some_and(|fields| fields.is_after_gap));
+    let flagged = after_gaps.filter_map(|((Batch { target, .. }, _), span)| {
+        let entries = ledgers.get(&target.stream)?.gaps.unwritten_entries(target.number());
+        Some((target.stream, entries.iter().map(|entry| entry.gap).collect(), target.number(), span.start))
+    });
+    flagged.collect()
 }

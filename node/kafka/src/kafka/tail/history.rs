@@ -1,18 +1,19 @@
-//! Reads the records that `coverage` asks for, with a consumer of its own so that no takeover waits for it. Everything
-//! here blocks.
+//! Reads the records that `coverage` asks for, on a consumer for which no takeover waits. Everything here blocks.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::{ControlFlow, Range},
+    thread,
     time::{Duration, Instant},
 };
 
 use rdkafka::{Message as _, Offset, TopicPartitionList, consumer::Consumer as _, message::BorrowedMessage};
 use tokio_util::sync::CancellationToken;
+use twinfeed_writer::history::TopicOffsets;
 
 use super::{location::HistoryScope, reading::read_failure};
 use crate::{
-    coverage::{GAP_HEADER, LedgerRecord, PartitionHistory, search},
+    coverage::{GAP_HEADER, LedgerRecord, PartitionHistory, SHORT_RANGE_OFFSETS, search},
     kafka::{
         blocking::time_left,
         error::{Error, RequestTimer, reason, rejected},
@@ -25,106 +26,201 @@ use crate::{
     },
 };
 
-/// Timeout for finding an offset by time. Without it, a search only takes longer.
-const TIME_LOOKUP_MAX: Duration = Duration::from_secs(5);
+/// A search reads a partition whole if it has at most this many offsets, and this many partitions at once.
+const WHOLE_OFFSETS_MAX: i64 = 8_192;
+const PARTITIONS_AT_ONCE: usize = 32;
+/// The first record of a partition is expected within this many offsets, some of which are markers or aborted.
+const FIRST_RECORD_OFFSETS: i64 = 64;
+const LOOKUP_PAUSE: Duration = Duration::from_millis(100);
 
 type Visit<'a> = dyn FnMut(&BorrowedMessage<'_>) -> ControlFlow<()> + 'a;
 
-/// What a stream's topics say about its completeness.
-#[non_exhaustive]
-pub struct StreamHistory {
-    pub partitions: Vec<PartitionHistory>,
-    /// One of the topics is known to be compacted.
-    pub is_compacted: bool,
+/// Offsets of a partition that the stream writes to.
+#[derive(Debug, Clone)]
+pub(crate) struct Extent {
+    pub(crate) partition: KafkaPartition,
+    pub(crate) offsets: Range<i64>,
+    /// Records that belong before these offsets may have been removed.
+    pub(crate) is_trimmed: bool,
 }
 
-/// Searches the partitions of a stream. It fails unless all are searched before the deadline.
-pub fn read_history(
-    options: &Options,
-    scope: &HistoryScope,
-    deadline: Instant,
-    cancel: &CancellationToken,
-) -> Result<StreamHistory, Error> {
-    let reader = HistoryReader::connect(options, scope, deadline, cancel)?;
-    let partitions = reader.partitions(options, scope)?;
-    let mut histories = Vec::new();
-    for (partition, offsets) in &partitions {
-        let mut read = |range, records_max| reader.read(partition, range, records_max);
-        histories.push(search(&partition.topic, partition.number, offsets.clone(), scope.since_ms, &mut read)?);
+impl Extent {
+    pub(crate) fn offset_in(&self, offsets: &TopicOffsets) -> Option<i64> {
+        offsets.get(&self.partition.topic)?.get(&self.partition.number).copied()
     }
-    let mut topics: Vec<&str> = partitions.iter().map(|(partition, _)| partition.topic.as_str()).collect();
-    topics.dedup();
-    options.describe(&topics);
-    let is_compacted = topics.iter().any(|topic| options.topics.limits(topic).is_compacted());
-    Ok(StreamHistory { partitions: histories, is_compacted })
+
+    /// Returns whether it has the stream's records from this offset on. The offset after a record is that of a marker.
+    pub(crate) fn retains(&self, offset: i64) -> bool {
+        self.offsets.start <= offset + i64::from(offset > 0) && offset <= self.offsets.end
+    }
+
+    /// Returns the extent without the offsets before `start`.
+    pub(crate) fn after(&self, start: i64) -> Self {
+        Self { offsets: start.max(self.offsets.start).min(self.offsets.end)..self.offsets.end, ..self.clone() }
+    }
 }
 
-pub(super) struct HistoryReader<'a> {
-    pub(super) client: MetadataClient,
+pub(crate) struct HistoryReader<'a> {
+    pub(super) client: &'a MetadataClient,
+    pub(super) options: &'a Options,
+    scope: &'a HistoryScope,
     cluster: u32,
-    stream: u64,
     pub(super) deadline: Instant,
+    /// A lookup that Kafka does not answer is repeated for at most this long.
+    pub(crate) lookup_max: Duration,
     pub(super) cancel: &'a CancellationToken,
 }
 
 impl<'a> HistoryReader<'a> {
-    pub(super) fn connect(
-        options: &Options,
-        scope: &HistoryScope,
+    pub(crate) fn new(
+        client: &'a MetadataClient,
+        options: &'a Options,
+        scope: &'a HistoryScope,
         deadline: Instant,
         cancel: &'a CancellationToken,
-    ) -> Result<Self, Error> {
-        let client = MetadataClient::create(options.connection(), options.for_reader())?;
-        Ok(Self { client, cluster: cluster_tag(&options.cluster), stream: scope.target.stream, deadline, cancel })
+    ) -> Self {
+        let cluster = cluster_tag(&options.cluster);
+        Self { client, options, scope, cluster, deadline, lookup_max: time_left(deadline), cancel }
     }
 
-    /// Returns the deadline of a request for metadata that begins now.
-    pub(super) fn lookup_deadline(&self, options: &Options) -> Instant {
-        self.deadline.min(Instant::now() + Duration::from_millis(options.read_ms_max))
-    }
-
-    /// Returns the existing partitions that the stream writes to, each with the offsets to search.
-    pub(super) fn partitions(
-        &self,
-        options: &Options,
-        scope: &HistoryScope,
-    ) -> Result<Vec<(KafkaPartition, Range<i64>)>, Error> {
-        let lookup_deadline = self.lookup_deadline(options);
-        let mut targets = options.lookup()?.stream_partitions(std::slice::from_ref(&scope.target), lookup_deadline);
-        let mut partitions = partitions_of(&targets.pop().ok_or(Error::Closed)??);
-        // They are sorted, so each topic's last partition gives its count.
-        let counts: BTreeMap<String, i32> = partitions.iter().map(|it| (it.topic.clone(), it.number + 1)).collect();
-        partitions.retain(|it| scope.is_written(&it.topic, it.number, counts[&it.topic]));
-        let starts = self.client.offsets(&partitions, Offset::Beginning, lookup_deadline);
-        let ends = self.client.offsets(&partitions, Offset::End, lookup_deadline);
-        let mut found = Vec::new();
-        for (partition, (start, end)) in partitions.into_iter().zip(starts.into_iter().zip(ends)) {
-            let mut offsets = match start.and_then(|start| Ok(start..end?)) {
-                Err(Error::TopicMissing { .. }) => continue,
-                offsets => offsets?,
-            };
-            if let Some(first) = scope.timestamp_ms_min.and_then(|at_ms| self.first_offset_at(&partition, at_ms)) {
-                offsets.start = first.clamp(offsets.start, offsets.end.max(offsets.start));
+    /// Repeats a lookup until Kafka answers. Each attempt has its own deadline, so that a cancellation is noticed.
+    pub(super) fn look_up<T>(&self, attempt: impl Fn(Instant) -> Result<T, Error>) -> Result<T, Error> {
+        let began = Instant::now();
+        let deadline = self.deadline.min(began + self.lookup_max);
+        loop {
+            match attempt(deadline.min(Instant::now() + Duration::from_millis(self.options.read_ms_max))) {
+                Err(Error::Unreachable { why, .. })
+                    if time_left(deadline) <= LOOKUP_PAUSE * 2 || self.cancel.is_cancelled() =>
+                {
+                    return Err(RequestTimer { bootstrap: &self.client.bootstrap, since: began }.unreachable(why));
+                }
+                Err(Error::Unreachable { .. }) => thread::sleep(LOOKUP_PAUSE),
+                answer => return answer,
             }
-            found.push((partition, offsets));
         }
-        Ok(found)
     }
 
-    /// Returns an offset before which all timestamps are earlier than `at_ms`, or `None` if Kafka does not say.
-    fn first_offset_at(&self, partition: &KafkaPartition, at_ms: u64) -> Option<i64> {
+    /// Returns the existing partitions that the stream writes to, in order, each with all its readable offsets.
+    pub(crate) fn extents(&self) -> Result<Vec<Extent>, Error> {
+        self.look_up(|deadline| {
+            let mut targets =
+                self.options.lookup()?.stream_partitions(std::slice::from_ref(&self.scope.target), deadline);
+            let mut partitions = partitions_of(&targets.pop().ok_or(Error::Closed)??);
+            // They are sorted, so each topic's last partition gives its count.
+            let counts: BTreeMap<String, i32> = partitions.iter().map(|it| (it.topic.clone(), it.number + 1)).collect();
+            partitions.retain(|it| self.scope.is_written(&it.topic, it.number, counts[&it.topic]));
+            // A new client would wait half a second for the leaders if it asked for offsets first.
+            self.client.metadata(Some(&self.scope.target.topic), deadline)?;
+            let starts = self.client.offsets(&partitions, Offset::Beginning, deadline);
+            let ends = self.client.offsets(&partitions, Offset::End, deadline);
+            let mut found = Vec::new();
+            for (partition, (start, end)) in partitions.into_iter().zip(starts.into_iter().zip(ends)) {
+                match start.and_then(|start| Ok(start..end?.max(start))) {
+                    Ok(offsets) => found.push(Extent { partition, is_trimmed: offsets.start > 0, offsets }),
+                    Err(Error::TopicMissing { .. }) => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(found)
+        })
+    }
+
+    /// Returns the parts that can have records of the scope's period: those after `offsets`, or else after a timestamp.
+    pub(crate) fn starting_at(&self, extents: &[Extent], offsets: Option<&TopicOffsets>) -> Vec<Extent> {
+        // An offset beyond the end is from a topic that has been deleted since.
+        let known = |extent: &Extent| extent.offset_in(offsets?).filter(|offset| *offset <= extent.offsets.end);
+        let by_time = self.first_offsets(extents.iter().filter(|extent| known(extent).is_none()));
+        let narrowed = extents.iter().map(|extent| {
+            if let Some(offset) = known(extent) {
+                return Extent { is_trimmed: !extent.retains(offset), ..extent.after(offset) };
+            }
+            let later = extent.after(by_time.get(&extent.partition).copied().unwrap_or(0));
+            let is_replaced = offsets.and_then(|offsets| extent.offset_in(offsets)).is_some();
+            Extent {
+                is_trimmed: is_replaced || extent.is_trimmed && later.offsets.start == extent.offsets.start,
+                ..later
+            }
+        });
+        narrowed.collect()
+    }
+
+    /// Returns offsets before which all timestamps are too early for the scope. Without one, a search only takes longer.
+    fn first_offsets<'b>(&self, extents: impl Iterator<Item = &'b Extent>) -> BTreeMap<KafkaPartition, i64> {
+        let Some(at_ms) = self.scope.timestamp_ms_min.and_then(|at_ms| i64::try_from(at_ms).ok()) else {
+            return BTreeMap::new();
+        };
         let mut asked = TopicPartitionList::new();
-        let time = Offset::Offset(i64::try_from(at_ms).ok()?);
-        asked.add_partition_offset(&partition.topic, partition.number, time).ok()?;
-        let timeout = time_left(self.deadline).min(TIME_LOOKUP_MAX);
-        let response = self.client.consumer().offsets_for_times(asked, timeout).ok()?;
-        let found = response.find_partition(&partition.topic, partition.number)?;
-        found.error().ok()?;
-        match found.offset() {
-            Offset::Offset(offset) => Some(offset),
-            Offset::End => Some(i64::MAX),
-            _ => None,
+        for Extent { partition, .. } in extents.filter(|extent| !extent.offsets.is_empty()) {
+            let added = asked.add_partition_offset(&partition.topic, partition.number, Offset::Offset(at_ms));
+            debug_assert!(added.is_ok(), "the time is not negative");
         }
+        let timeout = time_left(self.deadline).min(Duration::from_millis(self.options.read_ms_max));
+        let response = (asked.count() > 0).then(|| self.client.consumer().offsets_for_times(asked, timeout));
+        let Some(Ok(response)) = response else { return BTreeMap::new() };
+        let elements = response.elements();
+        let offsets = elements.iter().filter(|found| found.error().is_ok()).filter_map(|found| {
+            let partition = KafkaPartition { topic: found.topic().to_owned(), number: found.partition() };
+            match found.offset() {
+                Offset::Offset(offset) => Some((partition, offset)),
+                Offset::End => Some((partition, i64::MAX)),
+                _ => None,
+            }
+        });
+        offsets.collect()
+    }
+
+    /// Returns whether one of the topics is known to be compacted.
+    pub(crate) fn is_compacted(&self, extents: &[Extent]) -> bool {
+        self.options.is_any_compacted(extents.iter().map(|extent| extent.partition.topic.as_str()))
+    }
+
+    /// Returns those of the stream's topics that have none of these extents.
+    pub(crate) fn missing_topics(&self, extents: &[Extent]) -> BTreeSet<&'a str> {
+        self.scope.target.topics().filter(|topic| extents.iter().all(|it| it.partition.topic != *topic)).collect()
+    }
+
+    /// Searches these offsets for the changes of the stream's epoch and gap count.
+    pub(crate) fn search(&self, extents: &[Extent]) -> Result<Vec<PartitionHistory>, Error> {
+        let mut histories = Vec::new();
+        for extents in extents.chunks(PARTITIONS_AT_ONCE) {
+            let end = |it: &Extent| match it.offsets.end - it.offsets.start {
+                ..=WHOLE_OFFSETS_MAX => it.clone(),
+                _ => it.after(it.offsets.end - SHORT_RANGE_OFFSETS),
+            };
+            let ends: Vec<Extent> = extents.iter().map(end).collect();
+            let mut records: BTreeMap<usize, Vec<LedgerRecord>> = BTreeMap::new();
+            self.each_of(&ends, &mut |index, message| records.entry(index).or_default().extend(self.decode(message)))?;
+            for (index, Extent { partition, offsets, is_trimmed }) in extents.iter().enumerate() {
+                let known = records.remove(&index).unwrap_or_default();
+                let mut read = |range: Range<i64>, records_max| {
+                    if range.start < ends[index].offsets.start {
+                        return self.read(partition, range, records_max);
+                    }
+                    let later = known[known.partition_point(|it| it.offset < range.start)..].iter();
+                    Ok(later.take_while(|it| it.offset < range.end).take(records_max).cloned().collect())
+                };
+                let mut history =
+                    search(&partition.topic, partition.number, offsets.clone(), self.scope.since_ms, &mut read)?;
+                history.is_trimmed = *is_trimmed;
+                histories.push(history);
+            }
+        }
+        Ok(histories)
+    }
+
+    /// Returns when the first record of each extent was received or stamped, whichever stream it belongs to.
+    pub(crate) fn first_times(&self, extents: &[Extent]) -> Result<Vec<Option<u64>>, Error> {
+        let start = |it: &Extent| {
+            let end = it.offsets.end.min(it.offsets.start + FIRST_RECORD_OFFSETS);
+            Extent { offsets: it.offsets.start..end, ..it.clone() }
+        };
+        let mut times = vec![None; extents.len()];
+        self.each_of(&extents.iter().map(start).collect::<Vec<_>>(), &mut |index, message| {
+            let stamp = last_header(message, HEADER_KEY).and_then(Stamp::decode);
+            let stamped_ms = message.timestamp().to_millis().and_then(|ms| u64::try_from(ms).ok());
+            times[index] = times[index].or(stamp.map(|stamp| stamp.received_at_ns / 1_000_000).max(stamped_ms));
+        })?;
+        Ok(times)
     }
 
     /// Returns the stream's first committed records in a range of offsets, at most `records_max`.
@@ -135,45 +231,70 @@ impl<'a> HistoryReader<'a> {
         records_max: usize,
     ) -> Result<Vec<LedgerRecord>, Error> {
         let mut records = Vec::new();
-        self.each(partition, range, &mut |message| {
+        self.each(&partition.topic, [(partition.number, range)].into(), &mut |message| {
             records.extend(self.decode(message));
             if records.len() >= records_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         Ok(records)
     }
 
-    /// Passes the committed records in a range of offsets to `visit`, including those of other streams.
+    /// Reads sorted extents, several at once, and passes each committed record to `visit` with the index of its extent.
+    fn each_of(&self, extents: &[Extent], visit: &mut dyn FnMut(usize, &BorrowedMessage<'_>)) -> Result<(), Error> {
+        let topics = extents.chunk_by(|one, other| one.partition.topic == other.partition.topic);
+        let mut first = 0;
+        for group in topics.flat_map(|extents| extents.chunks(PARTITIONS_AT_ONCE)) {
+            let ranges = group.iter().map(|it| (it.partition.number, it.offsets.clone())).collect();
+            self.each(&group[0].partition.topic, ranges, &mut |message| {
+                visit(first + group.partition_point(|it| it.partition.number < message.partition()), message);
+                ControlFlow::Continue(())
+            })?;
+            first += group.len();
+        }
+        Ok(())
+    }
+
+    /// Passes the committed records in ranges of offsets to `visit`, including those of other streams.
     pub(super) fn each(
         &self,
-        partition: &KafkaPartition,
-        range: Range<i64>,
+        topic: &str,
+        ranges: BTreeMap<i32, Range<i64>>,
         visit: &mut Visit<'_>,
     ) -> Result<(), Error> {
-        let waited = RequestTimer::now(&self.client.bootstrap);
+        if ranges.values().all(Range::is_empty) {
+            return Ok(());
+        }
         let consumer = self.client.consumer();
-        let ended = read_ranges(&consumer, &partition.topic, [(partition.number, range)].into(), |event| {
+        let waited = RequestTimer::now(&self.client.bootstrap);
+        let mut has_answered = false;
+        let ended = read_ranges(&consumer, topic, ranges, |event| {
             match event {
-                ReadEvent::Record(message) => visit(message).map_break(Ok)?,
+                ReadEvent::Record(message) => {
+                    has_answered = true;
+                    visit(message).map_break(Ok)?;
+                }
                 ReadEvent::Failed(error) => {
-                    read_failure(&partition.topic, &error)
-                        .map_or(ControlFlow::Continue(()), |it| ControlFlow::Break(Err(it)))?;
+                    read_failure(topic, &error).map_or(ControlFlow::Continue(()), |it| ControlFlow::Break(Err(it)))?;
                 }
                 ReadEvent::Waiting => {}
             }
             if !time_left(self.deadline).is_zero() && !self.cancel.is_cancelled() {
                 return ControlFlow::Continue(());
             }
-            let why =
-                format!("the search of {partition} did not end in time; ask for a shorter period, or allow more time");
-            ControlFlow::Break(Err(waited.timeout_error(why, consumer.context().take_last_error())))
+            let why = format!(
+                "the search of topic {topic} did not end in time; ask for a shorter period, or allow more time"
+            );
+            ControlFlow::Break(Err(match consumer.context().take_last_error() {
+                Some(error) if !has_answered => waited.timeout_error(why, Some(error)),
+                _ => Error::NotReady { why },
+            }))
         });
-        ended.map_err(|error| rejected(format!("to read {partition}"), reason(&error)))?.unwrap_or(Ok(()))
+        ended.map_err(|error| rejected(format!("to read topic {topic}"), reason(&error)))?.unwrap_or(Ok(()))
     }
 
     /// Returns `None` for a record of another stream or producer.
     pub(super) fn stamp(&self, message: &BorrowedMessage<'_>) -> Option<Stamp> {
         let stamp = Stamp::decode(last_header(message, HEADER_KEY)?)?;
-        (stamp.cluster == self.cluster && stamp.stream == self.stream).then_some(stamp)
+        (stamp.cluster == self.cluster && stamp.stream == self.scope.target.stream).then_some(stamp)
     }
 
     fn decode(&self, message: &BorrowedMessage<'_>) -> Option<LedgerRecord> {
@@ -183,7 +304,9 @@ impl<'a> HistoryReader<'a> {
         Some(LedgerRecord {
             offset: message.offset(),
             epoch: stamp.epoch,
+            sequence: stamp.sequence,
             received_ms: stamp.received_at_ns / 1_000_000,
+            is_delivered: stamp.subscription != 0,
             gap_count: fields.map(|fields| fields.gap_count),
             complete_through_ms: fields.map_or(0, |fields| fields.complete_through_ms),
             // Without a readable list, the count still shows the gaps.

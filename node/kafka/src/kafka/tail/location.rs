@@ -56,6 +56,19 @@ impl StreamLocation {
         }
     }
 
+    pub(crate) fn stream(&self) -> u64 {
+        self.target.stream
+    }
+
+    /// Returns the topics whose names do not depend on the time.
+    pub(crate) fn topics(&self) -> impl Iterator<Item = &str> {
+        self.target.topics()
+    }
+
+    pub(crate) fn has_gap_topic(&self) -> bool {
+        self.gap_topic.is_some()
+    }
+
     /// Returns where to search for the records from `since_ms` until now, or `None` if the stream has too many time-based
     /// topics in that period.
     pub fn since(&self, since_ms: u64, now_ms: u64) -> Option<HistoryScope> {

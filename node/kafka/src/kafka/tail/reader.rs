@@ -50,7 +50,7 @@ impl TailReader {
     /// Creates the consumer and connects it in the background. Fails only on bad options.
     pub fn warm(options: &Options, targets: &[Target]) -> Result<Self, Error> {
         options.check()?;
-        let own = (!options.connection().is_secured()).then(|| create(options)).transpose()?;
+        let own = (!options.connection().is_secured()).then(|| options.reader()).transpose()?;
         let reader = ConsumerSource { options: options.clone(), own };
         let (commands, inbox) = mpsc::channel();
         let targets = targets.to_vec();
@@ -145,10 +145,6 @@ fn without_headers(tails: Vec<Result<StreamTail, Error>>) -> Vec<Result<Tail, Er
     tails.into_iter().map(|found| Ok(found?.tail)).collect()
 }
 
-fn create(options: &Options) -> Result<MetadataClient, Error> {
-    MetadataClient::create(options.connection(), options.for_reader())
-}
-
 /// The reader's own consumer, or else the node's pool.
 struct ConsumerSource {
     options: Options,
@@ -164,7 +160,7 @@ impl ConsumerSource {
             None => self
                 .options
                 .lookup()
-                .and_then(|it| it.readers.with(is_urgent, || create(&self.options), work))
+                .and_then(|it| it.readers.with(is_urgent, || self.options.reader(), work))
                 .transpose(),
         }
     }

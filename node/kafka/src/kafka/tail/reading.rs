@@ -440,8 +440,10 @@ impl<'a> PartitionReader<'a> {
 }
 
 /// Returns the error with which a read ends, or `None` if librdkafka recovers by itself.
-pub(super) fn read_failure(topic: &str, error: &KafkaError) -> Option<Error> {
+pub(crate) fn read_failure(topic: &str, error: &KafkaError) -> Option<Error> {
     match error.rdkafka_error_code().map(|code| (code, class(code))) {
+        // librdkafka looks for the coordinator of a reader's group, although the reader never joins it.
+        Some((rdkafka::error::RDKafkaErrorCode::GroupAuthorizationFailed, _)) => None,
         Some((_, ErrorClass::TopicMissing)) => Some(unknown_partition(topic)),
         Some((code, ErrorClass::Rejected)) => {
             Some(refusal(format!("to read topic {topic}"), code, reason(error), "READ"))

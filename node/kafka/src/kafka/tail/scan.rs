@@ -1,21 +1,24 @@
-//! Reads a stream's records from some time on, so that a backfill can leave out what the topics have. Everything here blocks.
+//! Reads a stream's records from some time on, so that a fill can leave out what the topics have. Everything here blocks.
 
 use std::{
     ops::{ControlFlow, Range},
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use rdkafka::{Message as _, Offset, message::BorrowedMessage};
-use tokio_util::sync::CancellationToken;
+use twinfeed_writer::{
+    fill::{Retained, TopicRecord},
+    history::TopicOffsets,
+};
 
-use super::{history::HistoryReader, location::HistoryScope};
+use super::history::{Extent, HistoryReader};
 use crate::{
     kafka::{
+        blocking::time_left,
         error::Error,
         headers::last_header,
         metadata::MetadataClient,
-        options::Options,
         partition::KafkaPartition,
         record::{HEADER_KEY, LedgerFields},
     },
@@ -27,104 +30,94 @@ const SEARCH_OFFSETS_MIN: i64 = 4_096;
 /// The interval at which the last stable offset is asked for while a transaction is open.
 const STABLE_POLL: Duration = Duration::from_millis(50);
 
-/// One record of the stream.
+/// Takes a record and the gap count in its header. It can end the read of the record's partition.
+type Visit<'a> = dyn FnMut(&TopicRecord<'_>, Option<u32>) -> ControlFlow<()> + 'a;
+
+/// Reading begins `look_back` offsets before the first record that was received at `from_ms`, or at `offsets` if those are
+/// earlier.
 #[derive(Debug, Clone, Copy)]
-pub struct ScannedRecord<'a> {
-    pub fingerprint: u128,
-    /// A subscription has delivered it. Otherwise it is backfilled, a snapshot or a notice.
-    pub is_delivered: bool,
-    pub received_ms: u64,
-    /// Its epoch had reported a gap when it was written, or the header does not say.
-    pub may_follow_gap: bool,
-    pub cursor: Option<&'a str>,
-    pub value: &'a [u8],
+pub(crate) struct ScanStart<'a> {
+    pub(crate) from_ms: u64,
+    pub(crate) look_back: i64,
+    pub(crate) offsets: Option<&'a TopicOffsets>,
 }
 
-/// The part of each partition to read.
-#[derive(Debug, Clone, Copy)]
-pub struct ScanRange {
-    /// Reading begins no later than at the first record that was received at this time.
-    pub from_ms: u64,
-    /// The number of offsets to read before that record.
-    pub look_back: i64,
-    /// Reading ends at the first record that was received later.
-    pub until_ms: u64,
-}
-
-/// Passes the stream's records to `visit`, one partition after the other. They include all that were committed before the
-/// call, even if another producer's open transaction hides them at first.
-pub fn scan_records(
-    options: &Options,
-    scope: &HistoryScope,
-    range: ScanRange,
-    deadline: Instant,
-    cancel: &CancellationToken,
-    visit: &mut dyn FnMut(ScannedRecord<'_>),
-) -> Result<(), Error> {
-    let reader = HistoryReader::connect(options, scope, deadline, cancel)?;
-    let logs = MetadataClient::create(options.connection(), options.connection().for_topics("read_uncommitted"))?;
-    for (partition, offsets) in reader.partitions(options, scope)? {
-        let end = stable_end(&reader, &logs, &partition, reader.lookup_deadline(options))?;
-        let start = first_offset(&reader, &partition, offsets.start..end, range.from_ms)?;
-        let start = start.saturating_sub(range.look_back).max(offsets.start);
-        reader.each(&partition, start..end, &mut |message| match decode(&reader, message) {
-            Some(record) if record.received_ms > range.until_ms => ControlFlow::Break(()),
-            Some(record) => {
-                visit(record);
-                ControlFlow::Continue(())
+impl HistoryReader<'_> {
+    /// Returns the stream's partitions up to the present ends of their logs, once every transaction before those has ended.
+    pub(crate) fn settled_extents(&self) -> Result<Vec<Extent>, Error> {
+        let mut extents = self.extents()?;
+        let partitions: Vec<KafkaPartition> = extents.iter().map(|extent| extent.partition.clone()).collect();
+        let ends_of = |client: &MetadataClient| -> Result<Vec<i64>, Error> {
+            self.look_up(|deadline| client.offsets(&partitions, Offset::End, deadline).into_iter().collect())
+        };
+        let ends = ends_of(&self.options.lookup()?.logs)?;
+        while ends_of(self.client)?.iter().zip(&ends).any(|(stable, end)| stable < end) {
+            if self.cancel.is_cancelled() || time_left(self.deadline).is_zero() {
+                let why = "an open transaction hides the end of a partition; identify it with kafka-transactions.sh find-hanging";
+                return Err(Error::NotReady { why: why.to_owned() });
             }
-            None => ControlFlow::Continue(()),
-        })?;
-    }
-    Ok(())
-}
-
-/// Returns the present end of the log, once every transaction before it has ended.
-fn stable_end(
-    reader: &HistoryReader<'_>,
-    logs: &MetadataClient,
-    partition: &KafkaPartition,
-    lookup_deadline: Instant,
-) -> Result<i64, Error> {
-    let end_of = |client: &MetadataClient, deadline| {
-        client.offsets(std::slice::from_ref(partition), Offset::End, deadline).pop().unwrap_or(Err(Error::Closed))
-    };
-    let end = end_of(logs, lookup_deadline)?;
-    while end_of(&reader.client, reader.deadline)? < end {
-        if reader.cancel.is_cancelled() {
-            return Err(Error::Closed);
+            thread::sleep(STABLE_POLL);
         }
-        thread::sleep(STABLE_POLL);
+        extents.iter_mut().zip(ends).for_each(|(extent, end)| extent.offsets.end = end.max(extent.offsets.start));
+        Ok(extents)
     }
-    Ok(end)
-}
 
-/// Returns an offset before which all records of the stream were received earlier than `from_ms`.
-fn first_offset(
-    reader: &HistoryReader<'_>,
-    partition: &KafkaPartition,
-    mut offsets: Range<i64>,
-    from_ms: u64,
-) -> Result<i64, Error> {
-    while offsets.end - offsets.start > SEARCH_OFFSETS_MIN {
-        let middle = offsets.start.midpoint(offsets.end);
-        match reader.read(partition, middle..offsets.end, 1)?.pop() {
-            Some(record) if record.received_ms < from_ms => offsets.start = record.offset,
-            _ => offsets.end = middle,
+    /// Passes the stream's records to `visit`, one partition after the other.
+    pub(crate) fn scan(&self, extents: &[Extent], start: ScanStart<'_>, visit: &mut Visit<'_>) -> Result<(), Error> {
+        for (extent, recent) in extents.iter().zip(self.starting_at(extents, None)) {
+            let by_time = self.first_offset(&extent.partition, recent.offsets, start.from_ms)?;
+            let given = start.offsets.and_then(|offsets| extent.offset_in(offsets)).unwrap_or(i64::MAX);
+            let Extent { partition, offsets, .. } = extent.after(by_time.saturating_sub(start.look_back).min(given));
+            self.each(&partition.topic, [(partition.number, offsets)].into(), &mut |message| {
+                let fields = || last_header(message, HEADER_KEY).and_then(LedgerFields::decode);
+                let Some(record) = self.record(message) else { return ControlFlow::Continue(()) };
+                visit(&record, fields().map(|fields| fields.gap_count))
+            })?;
         }
+        Ok(())
     }
-    Ok(offsets.start)
-}
 
-fn decode<'a>(reader: &HistoryReader<'_>, message: &'a BorrowedMessage<'_>) -> Option<ScannedRecord<'a>> {
-    let stamp = reader.stamp(message)?;
-    let fields = last_header(message, HEADER_KEY).and_then(LedgerFields::decode);
-    Some(ScannedRecord {
-        fingerprint: stamp.fingerprint,
-        is_delivered: stamp.subscription != 0,
-        received_ms: stamp.received_at_ns / 1_000_000,
-        may_follow_gap: fields.is_none_or(|fields| fields.gap_count > 0),
-        cursor: last_header(message, CURSOR_HEADER).and_then(|cursor| std::str::from_utf8(cursor).ok()),
-        value: message.payload().unwrap_or_default(),
-    })
+    /// Returns which records the partitions still have.
+    pub(crate) fn retained(
+        &self,
+        extents: &[Extent],
+        offsets: Option<&TopicOffsets>,
+        now_ms: u64,
+    ) -> Result<Retained, Error> {
+        let given = |extent: &Extent| offsets.and_then(|offsets| extent.offset_in(offsets));
+        // An offset beyond the end is from a topic that has been deleted since.
+        let has_lost = |it: &&Extent| it.is_trimmed || given(it).is_some_and(|offset| offset > it.offsets.end);
+        let trimmed: Vec<Extent> = extents.iter().filter(has_lost).cloned().collect();
+        let missing = self.missing_topics(extents);
+        let has_topics = offsets.is_some_and(|offsets| offsets.keys().all(|topic| !missing.contains(topic.as_str())));
+        Ok(Retained {
+            since_ms: self.first_times(&trimmed)?.into_iter().map(|ms| ms.unwrap_or(now_ms)).max().unwrap_or(0),
+            has_offsets: has_topics && extents.iter().all(|extent| extent.retains(given(extent).unwrap_or(0))),
+            is_compacted: self.is_compacted(extents),
+        })
+    }
+
+    /// Returns an offset before which all records of the stream were received earlier than `from_ms`.
+    fn first_offset(&self, partition: &KafkaPartition, mut offsets: Range<i64>, from_ms: u64) -> Result<i64, Error> {
+        while offsets.end - offsets.start > SEARCH_OFFSETS_MIN {
+            let middle = offsets.start.midpoint(offsets.end);
+            match self.read(partition, middle..offsets.end, 1)?.pop() {
+                Some(record) if record.received_ms < from_ms => offsets.start = record.offset,
+                _ => offsets.end = middle,
+            }
+        }
+        Ok(offsets.start)
+    }
+
+    fn record<'a>(&self, message: &'a BorrowedMessage<'_>) -> Option<TopicRecord<'a>> {
+        let stamp = self.stamp(message)?;
+        Some(TopicRecord {
+            order: (stamp.epoch, stamp.sequence),
+            fingerprint: stamp.fingerprint,
+            is_delivered: stamp.subscription != 0,
+            received_ms: stamp.received_at_ns / 1_000_000,
+            cursor: last_header(message, CURSOR_HEADER).and_then(|cursor| std::str::from_utf8(cursor).ok()),
+            value: message.payload().unwrap_or_default(),
+        })
+    }
 }

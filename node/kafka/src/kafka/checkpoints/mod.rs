@@ -1,0 +1,16 @@
+//! The checkpoint topic, and the questions about a stream's history that it helps to answer (docs/checkpoints.md).
+//!
+//! `store` has a node's clients: one thread that writes (`writing`) and one that reads (`reading`) for all streams. `queries`
+//! combines the records with the headers in the stream's own topics.
+
+mod queries;
+mod reading;
+mod store;
+mod topic;
+mod writing;
+
+pub use crate::coverage::{Coverage, CoverageRow, UnknownReason};
+pub use queries::{CoverageRequest, coverage, last_checkpoint, recall, scan};
+pub use store::record;
+pub use topic::topic_name;
+pub use writing::Written;

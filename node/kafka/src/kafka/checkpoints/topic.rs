@@ -1,0 +1,111 @@
+//! The name, the keys and the settings of the checkpoint topic, and its creation. Everything here blocks.
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use twinfeed_model::ids::ClusterId;
+
+use crate::kafka::{
+    blocking::time_left,
+    error::{Error, rejected},
+    metadata::TopicCreation,
+    options::Options,
+};
+
+/// Further partitions stay unused, so adding some moves no stream. Persisted.
+const PARTITIONS: u64 = 16;
+/// The largest record. Only the positions of many thousand symbols come near it.
+pub(super) const RECORD_BYTES_MAX: usize = 4 << 20;
+const REQUIRED: [(&str, &str); 1] = [("cleanup.policy", "compact")];
+const STAMPED: [(&str, &str); 1] = [("message.timestamp.type", "LogAppendTime")];
+/// Only closed segments are compacted, and a read passes a whole partition.
+const SMALL: [(&str, &str); 4] = [
+    ("segment.bytes", "4194304"),
+    ("segment.ms", "21600000"),
+    ("min.cleanable.dirty.ratio", "0.2"),
+    ("max.message.bytes", "4194304"),
+];
+const CREATION_POLL: Duration = Duration::from_millis(50);
+
+/// Returns the name of a cluster's checkpoint topic. Persisted.
+pub fn topic_name(cluster: &ClusterId) -> String {
+    let legal = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
+    format!("twinfeed-checkpoints-{}", cluster.0.chars().take(200).map(legal).collect::<String>())
+}
+
+/// Returns the key of one of a stream's records. Persisted.
+pub(super) fn key(stream: u64, entry_key: &str) -> String {
+    format!("{stream:016x}/{entry_key}")
+}
+
+/// Returns the stream and the entry's key.
+pub(super) fn parse_key(key: &[u8]) -> Option<(u64, &str)> {
+    let (stream, entry_key) = std::str::from_utf8(key).ok()?.split_once('/')?;
+    Some((u64::from_str_radix(stream, 16).ok()?, entry_key))
+}
+
+/// Returns the partition of a stream's records. Persisted.
+pub(super) fn partition(stream: u64, partitions: usize) -> i32 {
+    (stream % (partitions as u64).clamp(1, PARTITIONS)) as i32
+}
+
+/// Returns the number of partitions, or `None` if the topic does not exist.
+pub(super) fn find(options: &Options, topic: &str, deadline: Instant) -> Result<Option<usize>, Error> {
+    options.lookup()?.partitions(&[topic], Duration::ZERO, deadline)?.pop().unwrap_or(Err(Error::Closed)).map_err(
+        |error| match error {
+            Error::Rejected { what, why, .. } => {
+                rejected(what, why.replace("READ and WRITE", "CREATE, READ and WRITE"))
+            }
+            error => error,
+        },
+    )
+}
+
+/// Returns the number of partitions, and creates the topic first if it does not exist.
+pub(super) fn find_or_create(options: &Options, topic: &str, deadline: Instant) -> Result<usize, Error> {
+    if let Some(partitions) = find(options, topic, deadline)? {
+        return Ok(partitions);
+    }
+    create(options, topic, deadline)?;
+    while !time_left(deadline).is_zero() {
+        if let Some(partitions) = find(options, topic, deadline)? {
+            return Ok(partitions);
+        }
+        thread::sleep(CREATION_POLL);
+    }
+    Err(Error::NotReady { why: format!("topic {topic} was created but is not known to the brokers yet") })
+}
+
+/// Leaves out the settings that a broker's policy may forbid, until it accepts the topic.
+fn create(options: &Options, topic: &str, deadline: Instant) -> Result<(), Error> {
+    let mut reason = String::new();
+    for settings in [[&REQUIRED[..], &STAMPED, &SMALL].concat(), [REQUIRED, STAMPED].concat(), REQUIRED.to_vec()] {
+        let properties = settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let creation =
+            TopicCreation { create: true, partitions: PARTITIONS as i32, replication_factor: -1, properties };
+        match options.lookup()?.create_topics(&[(topic, &creation)].into(), deadline)?.pop() {
+            None => return Ok(()),
+            Some((_, Error::Rejected { why, .. })) if !why.contains("; grant ") => reason = why,
+            Some((_, error)) => return Err(error),
+        }
+    }
+    // The usual remedy names a connector's settings, which do not apply to this topic.
+    let reason = reason.split(';').next().unwrap_or_default();
+    Err(rejected(format!("to create topic {topic}"), format!("{reason}; create it with cleanup.policy=compact")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Persisted: docs/checkpoints.md describes them.
+    #[test]
+    fn golden_names() {
+        assert_eq!(topic_name(&ClusterId("3f-a b".to_owned())), "twinfeed-checkpoints-3f-a-b");
+        assert_eq!(key(0xab, "checkpoint/7/1"), "00000000000000ab/checkpoint/7/1");
+        assert_eq!(parse_key(b"00000000000000ab/checkpoint/7/1"), Some((0xab, "checkpoint/7/1")));
+        assert_eq!([1, 16, 50].map(|partitions| partition(0xab, partitions)), [0, 11, 11]);
+    }
+}
