@@ -2,6 +2,7 @@
 //! share one broker; each has its own topic and transactional id.
 
 mod acls;
+mod checkpoints;
 mod commits;
 mod conversion;
 mod exit;

@@ -94,6 +94,13 @@ impl Evidence {
     /// Adds the gaps to a history, and what has been shown of the periods that were searched.
     pub(crate) fn add_to(&self, history: &mut History, searched: &Intervals) {
         history.shown = searched.iter().flat_map(|period| self.shown.within(period)).collect();
+        // An owner leaves a period out of its checkpoint because of a gap, even if no record of that remains.
+        for complete in history.checkpoints.values().filter(|it| it.part > 0).map(|it| &it.complete) {
+            complete
+                .iter()
+                .zip(complete.iter().skip(1))
+                .for_each(|(earlier, later)| history.shown.remove(earlier.end..later.start));
+        }
         history.listed.clone_from(&self.listed);
     }
 }

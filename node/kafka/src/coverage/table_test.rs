@@ -386,7 +386,7 @@ fn live(steps: &[Step]) -> (Topic, Vec<u64>) {
                 at_ms: at_ms + ahead_ms,
                 clock_ahead_ms: Some(ahead_ms as i64),
                 through_ms: Some(at_ms),
-                began_ms: (part.0 == 1).then_some(1_000),
+                began_ms: (part.0 == 1 && topic.epoch == 0).then_some(1_000),
                 ..topic.checkpoint(complete)
             };
             if step.keeps_checkpoint {

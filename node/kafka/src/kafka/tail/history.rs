@@ -29,6 +29,8 @@ use crate::{
 /// A search reads a partition whole if it has at most this many offsets, and this many partitions at once.
 const WHOLE_OFFSETS_MAX: i64 = 8_192;
 const PARTITIONS_AT_ONCE: usize = 32;
+/// A range of at most this many offsets is read whole and kept, because the search goes on to divide it.
+const KEPT_OFFSETS_MAX: i64 = 2_048;
 /// The first record of a partition is expected within this many offsets, some of which are markers or aborted.
 const FIRST_RECORD_OFFSETS: i64 = 64;
 const LOOKUP_PAUSE: Duration = Duration::from_millis(100);
@@ -191,10 +193,15 @@ impl<'a> HistoryReader<'a> {
             let mut records: BTreeMap<usize, Vec<LedgerRecord>> = BTreeMap::new();
             self.each_of(&ends, &mut |index, message| records.entry(index).or_default().extend(self.decode(message)))?;
             for (index, Extent { partition, offsets, is_trimmed }) in extents.iter().enumerate() {
-                let known = records.remove(&index).unwrap_or_default();
+                let mut known = records.remove(&index).unwrap_or_default();
+                let mut known_offsets = ends[index].offsets.clone();
                 let mut read = |range: Range<i64>, records_max| {
-                    if range.start < ends[index].offsets.start {
-                        return self.read(partition, range, records_max);
+                    if range.start < known_offsets.start || range.end > known_offsets.end {
+                        if range.end - range.start > KEPT_OFFSETS_MAX {
+                            return self.read(partition, range, records_max);
+                        }
+                        known = self.read(partition, range.clone(), usize::MAX)?;
+                        known_offsets = range.clone();
                     }
                     let later = known[known.partition_point(|it| it.offset < range.start)..].iter();
                     Ok(later.take_while(|it| it.offset < range.end).take(records_max).cloned().collect())
