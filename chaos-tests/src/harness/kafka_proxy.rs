@@ -90,6 +90,7 @@ struct Shared {
     held: AtomicU64,
     /// Held requests and copies that reached the broker, and were answered by it.
     late: AtomicU64,
+    response_bytes: AtomicU64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -98,6 +99,8 @@ struct Rule {
     passed: u32,
     action: RequestFault,
     times: u32,
+    /// The rule ignores a `Produce` outside a transaction, such as that of a checkpoint.
+    is_for_transactions: bool,
 }
 
 impl KafkaProxy {
@@ -112,6 +115,7 @@ impl KafkaProxy {
             touched: AtomicU64::new(0),
             held: AtomicU64::new(0),
             late: AtomicU64::new(0),
+            response_bytes: AtomicU64::new(0),
         });
         let accepting = Arc::clone(&shared);
         let gate = ProxyListener::open(listen, move |client| run(client, Arc::clone(&accepting)))?;
@@ -134,13 +138,20 @@ impl KafkaProxy {
 
     /// Like `set`, but first lets `passed` requests of this type through.
     pub fn set_after(&self, passed: u32, api: Api, action: RequestFault, times: u32) {
-        self.shared.rules().insert(api as i16, Rule { passed, action, times });
+        self.shared.rules().insert(api as i16, Rule { passed, action, times, is_for_transactions: false });
+    }
+
+    /// Applies `action` to one `Produce` of a transaction, after `passed` others of transactions.
+    #[doc(hidden)]
+    pub fn set_in_transaction(&self, passed: u32, action: RequestFault) {
+        self.shared.rules().insert(Api::Produce as i16, Rule { passed, action, times: 1, is_for_transactions: true });
     }
 
     /// Resets the connection of the next consumer that fetches records, which then requests metadata again.
     pub fn disconnect_next_fetcher(&self) {
         const FETCH: i16 = 1;
-        self.shared.rules().insert(FETCH, Rule { passed: 0, action: RequestFault::LoseResponse, times: 1 });
+        let rule = Rule { passed: 0, action: RequestFault::LoseResponse, times: 1, is_for_transactions: false };
+        self.shared.rules().insert(FETCH, rule);
     }
 
     /// Removes all rules. Held requests stay held.
@@ -182,6 +193,12 @@ impl KafkaProxy {
     pub fn late(&self) -> u64 {
         self.shared.late.load(Ordering::Relaxed)
     }
+
+    /// Returns the size of all responses so far.
+    #[doc(hidden)]
+    pub fn response_bytes(&self) -> u64 {
+        self.shared.response_bytes.load(Ordering::Relaxed)
+    }
 }
 
 impl Shared {
@@ -191,12 +208,12 @@ impl Shared {
     }
 
     /// Counts a request and returns the action to apply.
-    fn action_for(&self, api_key: i16) -> Option<RequestFault> {
+    fn action_for(&self, api_key: i16, frame: &[u8]) -> Option<RequestFault> {
         if let Some(seen) = usize::try_from(api_key).ok().and_then(|key| self.seen.get(key)) {
             seen.fetch_add(1, Ordering::Relaxed);
         }
         let mut rules = self.rules();
-        let rule = rules.get_mut(&api_key)?;
+        let rule = rules.get_mut(&api_key).filter(|rule| !rule.is_for_transactions || is_transactional(frame))?;
         if rule.passed > 0 {
             rule.passed -= 1;
             return None;
@@ -297,7 +314,7 @@ async fn read_requests(mut from: ReadHalf<'_>, to: mpsc::Sender<Request>, shared
         let Some((api_key, correlation_id)) = header(&frame) else { break };
         let mut wait = Wait::None;
         let mut handling = ResponseHandling::Deliver;
-        match shared.action_for(api_key) {
+        match shared.action_for(api_key, &frame) {
             None => {}
             Some(RequestFault::Hold(time)) => {
                 (wait, handling) = (Wait::Until(Instant::now() + time), ResponseHandling::DeliverLate)
@@ -376,6 +393,7 @@ async fn read_responses(
         let Some(correlation_id) = frame.get(4..8).map(|id| i32::from_be_bytes([id[0], id[1], id[2], id[3]])) else {
             return Err(io::ErrorKind::InvalidData.into());
         };
+        shared.response_bytes.fetch_add(frame.len() as u64, Ordering::Relaxed);
         let handling = pending.take_response(correlation_id);
         if matches!(handling, ResponseHandling::DeliverLate | ResponseHandling::Swallow) {
             shared.late.fetch_add(1, Ordering::Relaxed);
@@ -420,6 +438,14 @@ fn header(frame: &[u8]) -> Option<(i16, i32)> {
     Some((i16::from_be_bytes([at[0], at[1]]), i32::from_be_bytes([at[4], at[5], at[6], at[7]])))
 }
 
+/// Returns whether a `Produce` request has a transactional id. That is its first field, and follows the client's id.
+fn is_transactional(frame: &[u8]) -> bool {
+    let number = |at: usize| Some(i16::from_be_bytes(*frame.get(at..)?.first_chunk()?));
+    let body = 14 + number(12).and_then(|length| usize::try_from(length).ok()).unwrap_or(0);
+    // From version 9 on, empty tagged fields end the header, and the length of a null string is 0 instead of -1.
+    if number(6) >= Some(9) { frame.get(body + 1) > Some(&0) } else { number(body) >= Some(0) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -429,6 +455,14 @@ mod tests {
         let frame = [0, 0, 0, 9, 0, 26, 0, 3, 0, 0, 1, 2, 0xff];
         assert_eq!(header(&frame), Some((26, 258)));
         assert_eq!(header(&frame[..11]), None);
+    }
+
+    #[test]
+    fn a_transactional_id_is_found_in_both_encodings() {
+        let request =
+            |version: u8, rest: &[u8]| [&[0, 0, 0, 0, 0, 0, 0, version, 0, 0, 0, 1, 0, 1, b'c'], rest].concat();
+        assert!(is_transactional(&request(7, &[0, 1, b't'])) && is_transactional(&request(10, &[0, 2, b't'])));
+        assert!(!is_transactional(&request(7, &[0xff, 0xff])) && !is_transactional(&request(10, &[0, 0])));
     }
 
     #[test]

@@ -59,7 +59,7 @@ fn repeat_commit(fixture: &Fixture, passed: u32) -> Result<()> {
     let late = proxy.late();
     proxy.set(Api::EndTxn, RequestFault::Duplicate(COPY_AFTER), 1);
     wait_for("a commit", PROVEN_MAX, || (proxy.touched() > touched).then_some(()))?;
-    proxy.set_after(passed, Api::Produce, RequestFault::Hold(HELD), 1);
+    proxy.set_in_transaction(passed, RequestFault::Hold(HELD));
     wait_for("the answers to the late requests", PROVEN_MAX, || (proxy.late() >= late + 2).then_some(()))
 }
 

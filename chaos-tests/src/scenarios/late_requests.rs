@@ -61,7 +61,10 @@ impl Scenario for LateRequests {
         let touched = fixture.kafka.proxies[0].touched();
         let late = fixture.kafka.proxies[0].late();
         fixture.fault(&format!("{api:?}: {action:?}"));
-        fixture.kafka.proxies[0].set(api, action, 1);
+        match self {
+            Self::Produce => fixture.kafka.proxies[0].set_in_transaction(0, action),
+            Self::EndTxn | Self::InitProducerId => fixture.kafka.proxies[0].set(api, action, 1),
+        }
         if *self == Self::InitProducerId {
             // The call may fail, since a slow takeover is abandoned and retried. The invariants check the outcome.
             drop(fixture.cluster.admin.failover(CONNECTOR, ""));

@@ -63,7 +63,8 @@ impl TestCluster {
     /// Starts nodes with brokers that the test may break.
     pub fn with_own_kafka(options: KafkaOptions, nodes: usize) -> Self {
         let kafka = Kafka::start(options, Ipv4Addr::LOCALHOST.into()).expect("Kafka starts");
-        let mut cluster = Self::start_on(kafka.bootstrap(), nodes, &[]);
+        let login: Vec<_> = kafka.environment.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        let mut cluster = Self::start_on(kafka.bootstrap(), nodes, &login);
         kafka.direct().clone_into(&mut cluster.bootstrap);
         cluster.kafka = Some(kafka);
         cluster

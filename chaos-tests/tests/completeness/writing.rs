@@ -93,7 +93,7 @@ fn commit_in_part(stream: &Stream, proxy: &KafkaProxy) -> Result<ConnectorStatus
         let late = proxy.late();
         proxy.set(Api::EndTxn, RequestFault::Duplicate(Duration::from_millis(1_200)), 1);
         wait_for("a commit", REQUEST_TIMEOUT, || (proxy.touched() > touched).then_some(()))?;
-        proxy.set_after(2, Api::Produce, RequestFault::HoldUntilReleased, 1);
+        proxy.set_in_transaction(2, RequestFault::HoldUntilReleased);
         wait_for("a held request", REQUEST_TIMEOUT, || (proxy.held() > 0).then_some(()))?;
         // On a slow machine the copy can come before the next transaction.
         if proxy.late() == late {

@@ -268,13 +268,21 @@ impl Recording {
         self.log(&self.usage.describe(&self.cluster));
     }
 
-    /// Returns the connector's filled gaps, and remembers them. It is an error if one is open.
+    /// Returns the connector's filled gaps, and remembers them. It is an error if one is open, except those of delisted symbols:
+    /// the venue refuses such a symbol, so new gaps follow for as long as the connector asks for it.
     fn read_coverage(&mut self, connector: &str) -> Result<Vec<RangeInclusive<u64>>> {
         let (code, printed) = self.cluster.wsctl("n1", None, &format!("-q connector coverage {connector} -o json"))?;
-        ensure!(code == 0, "the coverage of {connector} is {printed}");
+        ensure!(code <= 1, "the coverage of {connector} is {printed}");
         let coverage: Value = serde_json::from_str(&printed)?;
+        let is_delisted = |symbol: &Value| symbol.as_str().is_some_and(|symbol| self.delisted.contains(symbol));
+        let is_refusal = |period: &Value| {
+            period["cause"] == "symbol_refused" && period["symbols"].as_array().unwrap().iter().all(is_delisted)
+        };
+        let periods = coverage["periods"].as_array().unwrap().iter().filter(|period| !is_refusal(period));
+        let is_open = periods.clone().any(|period| period["state"] == "STATE_GAP");
+        ensure!(!is_open, "the coverage of {connector} is {printed}");
         let time = |value: &Value| unix_ms(humantime::parse_rfc3339(value.as_str().unwrap()).unwrap());
-        let filled = coverage["periods"].as_array().unwrap().iter().filter(|period| period["state"] == "STATE_FILLED");
+        let filled = periods.filter(|period| period["state"] == "STATE_FILLED");
         let gaps: Vec<_> = filled.map(|gap| time(&gap["startTime"]) - LATENCY_MS_MAX..=time(&gap["endTime"])).collect();
         self.gaps.insert(connector.to_owned(), gaps.clone());
         Ok(gaps)

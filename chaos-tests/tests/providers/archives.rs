@@ -5,56 +5,32 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
-    thread,
     time::{Duration, UNIX_EPOCH},
 };
 
 use serde_json::{Value, json};
 
 use crate::providers::{
-    provider::{Provider, Published, Response, now_ms, parameter},
+    provider::{Provider, Published, Response, Ticker, list, now_ms, parameter},
     stream::Stream,
 };
 
 const TOO_MANY: &str = "429 Too Many Requests\r\nRetry-After: 1";
 
-/// Publishes a numbered trade every 10 ms, for the symbols A and B in turn, until it is stopped.
-struct Trading {
-    is_stopped: Arc<AtomicBool>,
-    thread: thread::JoinHandle<()>,
-}
-
-impl Trading {
-    /// With `has_repeats`, every tenth trade is sent twice.
-    fn start(provider: &Arc<Provider>, has_repeats: bool) -> Self {
-        let is_stopped = Arc::new(AtomicBool::new(false));
-        let stop = Arc::clone(&is_stopped);
-        let provider = Arc::clone(provider);
-        let thread = thread::spawn(move || {
-            for count in (0_usize..).take_while(|_| !stop.load(Ordering::SeqCst)) {
-                let trade = json!({"s": (["A", "B"][count % 2]), "n": count / 2 + 1}).to_string();
-                if has_repeats && count % 10 == 0 {
-                    provider.publish(trade.clone(), false);
-                }
-                provider.publish(trade, false);
-                thread::sleep(Duration::from_millis(10));
-            }
-        });
-        Self { is_stopped, thread }
-    }
-
-    fn stop(self) {
-        self.is_stopped.store(true, Ordering::SeqCst);
-        self.thread.join().unwrap();
-    }
+/// Publishes a numbered trade every 10 ms, for the symbols A and B in turn. With `has_repeats`, every tenth is sent twice.
+fn start_trading(provider: &Arc<Provider>, has_repeats: bool) -> Ticker {
+    let provider = Arc::clone(provider);
+    Ticker::start(Duration::from_millis(10), move |count| {
+        let trade = json!({"s": (["A", "B"][count % 2]), "n": count / 2 + 1}).to_string();
+        if has_repeats && count % 10 == 0 {
+            provider.publish(trade.clone(), false);
+        }
+        provider.publish(trade, false);
+    })
 }
 
 fn field(message: &Published, name: &str) -> Value {
-    serde_json::from_str::<Value>(&message.text).unwrap()[name].take()
-}
-
-fn list(messages: impl Iterator<Item = Published>) -> String {
-    format!("[{}]", messages.map(|message| message.text).collect::<Vec<_>>().join(","))
+    message.json()[name].take()
 }
 
 fn wait_published(stream: &Stream, provider: &Provider, count: usize) {
@@ -103,7 +79,7 @@ fn an_outage_is_filled_by_the_next_owner_and_any_period_on_request() {
         ("twinfeed.backfill.margin.ms", "500"),
     ];
     let mut stream = Stream::start("by-period", &provider, &keys);
-    let trading = Trading::start(&provider, true);
+    let trading = start_trading(&provider, true);
     wait_published(&stream, &provider, 100);
     provider.set_down(true);
     wait_published(&stream, &provider, 300);
@@ -120,7 +96,7 @@ fn an_outage_is_filled_by_the_next_owner_and_any_period_on_request() {
     stream
         .cluster
         .wait_until("no open gap", || stream.gaps(&owner).is_some_and(|(open, filled)| open == 0 && filled > 0));
-    trading.stop();
+    drop(trading);
     assert_exact(&stream, &provider);
 
     // No subscription can know that the provider has withheld a message from both.
@@ -157,7 +133,7 @@ fn missing_numbers_are_filled_after_all_nodes_were_killed_although_the_archive_r
     ];
     let mut stream = Stream::start("by-number", &provider, &keys);
     provider.publish(json!({"s": "QUIET", "n": 1}).to_string(), false);
-    let trading = Trading::start(&provider, false);
+    let trading = start_trading(&provider, false);
     stream.cluster.wait_until("some records", || stream.records().len() > 100);
     let nodes = ["n1", "n2", "n3"];
     nodes.iter().for_each(|node| stream.cluster.kill(node).unwrap());
@@ -169,7 +145,7 @@ fn missing_numbers_are_filled_after_all_nodes_were_killed_although_the_archive_r
     stream
         .cluster
         .wait_until("no open gap", || stream.gaps("n1").is_some_and(|(open, filled)| open == 0 && filled > 0));
-    trading.stop();
+    drop(trading);
     assert_exact(&stream, &provider);
     assert!(!stream.events("gap.filled").is_empty());
 }

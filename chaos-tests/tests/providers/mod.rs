@@ -1,6 +1,13 @@
-//! Gaps are filled from a provider's archive, and order books are fetched from it, on a cluster of three nodes.
+//! Gaps are reported and filled from a provider's archive, and order books are fetched from it, on real nodes.
 
 mod archives;
 mod captured_books;
+mod checkpoints;
+mod clocks;
+mod coverage;
+mod faulty_archives;
+mod history;
 mod provider;
+mod recorded;
 mod stream;
+mod symbols;
