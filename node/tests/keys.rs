@@ -12,6 +12,7 @@ const CARRIES: &str = "websocket/tests/feed/session.rs::every_connection_carries
 const NUMBERS: &str = "model/src/spec_test.rs::numbers_of_messages_are_asked_for_as_a_whole";
 const BACKFILL: &str =
     "websocket/tests/feed/backfill.rs::missing_numbers_are_fetched_from_the_archive_and_become_feed_messages";
+const FILL_RULES: &str = "websocket/tests/feed/pages.rs::the_settings_of_an_archive_become_the_rules_of_its_fills";
 const CHOSEN: &str =
     "kafka/src/records/conversion.rs::a_message_selects_its_topic_and_timestamp_and_notices_go_to_the_gap_topic";
 const WRITER: &str = "src/worker/start.rs::every_key_of_a_stream_reaches_its_writer";
@@ -137,10 +138,23 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
         "../chaos-tests/tests/providers/archives.rs::an_outage_is_filled_by_the_next_owner_and_any_period_on_request",
         "twinfeed.backfill.margin.ms",
     ),
+    ("twinfeed.backfill.age.max.ms", FILL_RULES, "twinfeed.backfill.age.max.ms"),
+    ("twinfeed.backfill.match", FILL_RULES, "twinfeed.backfill.match"),
+    ("twinfeed.backfill.compacted", FILL_RULES, "twinfeed.backfill.compacted"),
     (
-        "twinfeed.backfill.age.max.ms",
-        "src/pipeline/archive/open_gaps.rs::near_gaps_are_filled_together_and_one_that_fails_does_not_delay_the_others",
-        "forget_before",
+        "twinfeed.backfill.cursor.end",
+        "websocket/tests/feed/pages.rs::a_range_of_cursors_without_a_known_end_has_the_configured_one",
+        "twinfeed.backfill.cursor.end",
+    ),
+    (
+        "twinfeed.backfill.success.match",
+        "websocket/tests/feed/pages.rs::an_answer_that_does_not_match_success_is_an_error_although_it_has_a_list",
+        "twinfeed.backfill.success.match",
+    ),
+    (
+        "twinfeed.backfill.time.field",
+        "src/pipeline/rules.rs::archived_messages_are_dated_by_their_own_field_or_by_that_of_the_timestamp",
+        "twinfeed.backfill.time.field",
     ),
     (
         "twinfeed.backfill.bytes.max",

@@ -12,6 +12,16 @@ pub const BACKFILL_PAGE_FIRST: &str = "twinfeed.backfill.page.first";
 pub const BACKFILL_PAGE_FIELD: &str = "twinfeed.backfill.page.field";
 pub const BACKFILL_PAGE_MESSAGE_FIELD: &str = "twinfeed.backfill.page.message.field";
 pub const BACKFILL_CURSOR_FIELD: &str = "twinfeed.backfill.cursor.field";
+#[doc(hidden)]
+pub const BACKFILL_CURSOR_END: &str = "twinfeed.backfill.cursor.end";
+#[doc(hidden)]
+pub const BACKFILL_MATCH: &str = "twinfeed.backfill.match";
+#[doc(hidden)]
+pub const BACKFILL_SUCCESS_MATCH: &str = "twinfeed.backfill.success.match";
+#[doc(hidden)]
+pub const BACKFILL_TIME_FIELD: &str = "twinfeed.backfill.time.field";
+#[doc(hidden)]
+pub const BACKFILL_COMPACTED: &str = "twinfeed.backfill.compacted";
 pub const BACKFILL_RATE: &str = "twinfeed.backfill.requests.per.minute";
 pub const BACKFILL_MARGIN_MS: &str = "twinfeed.backfill.margin.ms";
 pub const BACKFILL_PERIOD_MAX_MS: &str = "twinfeed.backfill.period.max.ms";
@@ -73,6 +83,38 @@ pub(super) const ARCHIVE_TABLE: &[Key] = &[
         "JSON pointer to the value of {cursor} in a message of the feed, for a feed without twinfeed.cursor.field. It is stored in the header \
          tf.cursor.",
     )
+    .low(),
+    Key::new(
+        BACKFILL_CURSOR_END,
+        KeyKind::Text,
+        "Value of {to_cursor} when no cursor after the gap is known, such as latest. If unset, it is empty.",
+    )
+    .low(),
+    Key::new(
+        BACKFILL_MATCH,
+        KeyKind::Text,
+        "Match for the messages of the feed that the archive has, such as /e=trade. If unset, they are recognised from the archive's answers.",
+    )
+    .low(),
+    Key::new(
+        BACKFILL_SUCCESS_MATCH,
+        KeyKind::Text,
+        "Match for a successful response of the archive, such as /code=0. Any other response is an error, even with the status 200.",
+    )
+    .low(),
+    Key::new(
+        BACKFILL_TIME_FIELD,
+        KeyKind::Text,
+        "JSON pointer to the time of a backfilled message, such as /T. A fill by sequence number needs it for a channel that has no record \
+         before the gap. If unset, twinfeed.timestamp.field is used.",
+    )
+    .low(),
+    Key::new(
+        BACKFILL_COMPACTED,
+        KeyKind::Flag,
+        "Whether gaps are also filled in a compacted topic. Set it only if every record has a key of its own, so that compaction removes none.",
+    )
+    .or("false")
     .low(),
     Key::new(BACKFILL_RATE, RATES, "Maximum number of requests that this connector sends to the archive in a minute.")
         .or("300")

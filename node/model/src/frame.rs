@@ -1,3 +1,7 @@
-//! Frames and feed events, re-exported from the writer crate.
+//! Frames and the events of a subscription, re-exported from the writer crate.
 
-pub use twinfeed_writer::frame::{EndKind, FeedEvent, Frame, FrameKind};
+#[allow(deprecated, reason = "the released name stays available")]
+pub use twinfeed_writer::frame::FeedEvent;
+#[doc(hidden)]
+pub use twinfeed_writer::frame::SubscriptionEvent;
+pub use twinfeed_writer::frame::{EndKind, Frame, FrameKind};

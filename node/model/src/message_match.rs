@@ -7,6 +7,7 @@ use std::{borrow::Cow, fmt};
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use twinfeed_dedup::{PointerError, pointer_names};
+use twinfeed_writer::reader::{Reader, TextReader};
 
 use super::encoding::Encoding;
 
@@ -68,6 +69,12 @@ impl MessageMatch {
     /// Returns whether `message` matches.
     pub fn is(&self, message: &[u8]) -> bool {
         self.any_of.iter().any(|all| all.iter().all(|condition| condition.holds(message)))
+    }
+
+    /// Returns [`Self::is`] as a function for the writer.
+    #[doc(hidden)]
+    pub fn into_reader(self) -> Reader<bool> {
+        Reader::new(move |message| self.is(message))
     }
 }
 
@@ -181,6 +188,12 @@ impl Pointer {
         let found = self.find(message)?;
         let text = if found.starts_with('"') { serde_json::from_str::<String>(found).ok() } else { None };
         Some(text.map_or(Cow::Borrowed(found), Cow::Owned))
+    }
+
+    /// Returns [`Self::text`] as a function for the writer.
+    #[doc(hidden)]
+    pub fn into_reader(self) -> TextReader {
+        TextReader::new(move |message| self.text(message))
     }
 }
 

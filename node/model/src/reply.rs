@@ -38,6 +38,12 @@ impl ReplyTemplate {
         self.0.iter().map(|(text, _)| text)
     }
 
+    /// Returns the placeholders, in order.
+    #[doc(hidden)]
+    pub fn pointers(&self) -> impl Iterator<Item = &Pointer> {
+        self.0.iter().filter_map(|(_, pointer)| pointer.as_ref())
+    }
+
     pub(super) fn pieces(&self) -> &[(Secret, Option<Pointer>)] {
         &self.0
     }

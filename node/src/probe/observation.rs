@@ -4,11 +4,11 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use tokio::time::{Instant, interval, sleep, timeout_at};
 use twinfeed_model::{
-    frame::{FeedEvent, Frame},
+    frame::{Frame, SubscriptionEvent},
     spec::{FeedOptions, FeedSpec},
 };
 use twinfeed_net::Redactor;
-use twinfeed_websocket::{DialOptions, FailureCause, Session, SessionEvent, StreamContext, Subscription};
+use twinfeed_websocket::{DialOptions, FailureCause, Session, StreamContext, Subscription};
 use twinfeed_writer::marks::Mark;
 
 use super::delimiters::Delimiter;
@@ -86,7 +86,7 @@ pub(super) async fn observe(
 }
 
 async fn read(subscription: Subscription, options: &Arc<FeedOptions>, until: Instant) -> Observation {
-    let (session, handle, mut events) = Session::with_marks(subscription, Instant::now());
+    let (session, handle, mut events) = Session::subscribe(subscription, Instant::now());
     let session = session.with_context(StreamContext { options: Arc::clone(options), ..StreamContext::default() });
     let sent = session.sent();
     let last_failure = session.last_failure();
@@ -102,11 +102,11 @@ async fn read(subscription: Subscription, options: &Arc<FeedOptions>, until: Ins
                 }
             };
             match event {
-                Ok(Some(SessionEvent::Feed(FeedEvent::Opened { .. }))) => seen.is_opened = true,
-                Ok(Some(SessionEvent::Feed(FeedEvent::Frames { frames, .. }))) => {
+                Ok(Some(SubscriptionEvent::Opened { .. })) => seen.is_opened = true,
+                Ok(Some(SubscriptionEvent::Frames { frames, .. })) => {
                     frames.into_iter().for_each(|frame| seen.push(frame))
                 }
-                Ok(Some(SessionEvent::Marked { mark: Mark::AnswersPings(answers), .. })) => {
+                Ok(Some(SubscriptionEvent::Marked { mark: Mark::AnswersPings(answers), .. })) => {
                     seen.ignores_pings = !answers
                 }
                 Ok(Some(_)) => {}

@@ -1,4 +1,4 @@
-//! Fetches one symbol's order book by HTTP. `pipeline` decides when, and where among the updates it is written.
+//! Fetches one symbol's order book by HTTP. The writer decides when, and where among the updates it is written.
 
 use serde::de::IgnoredAny;
 use twinfeed_model::{
@@ -18,13 +18,11 @@ use super::{
 /// # Errors
 /// The request has failed, or its response is not a book with a number.
 pub async fn fetch_book(feed: &Subscription, spec: &BookSpec, symbol: &str) -> Result<(u64, Frame), RequestError> {
-    let body = send(feed, &spec.request, &Placeholders::of_symbol(symbol), feed.spec.message_bytes_max).await?;
-    let json = std::str::from_utf8(&body).ok().filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok());
+    let response = send(feed, &spec.request, &Placeholders::of_symbol(symbol), feed.spec.message_bytes_max).await?;
+    let json = std::str::from_utf8(&response.body).ok().filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok());
     let message = json.map(|json| spec.message(symbol, json.trim()));
     let found = message.and_then(|message| Some((spec.number_of_book(message.as_bytes())?, message)));
-    let (number, message) = found.ok_or_else(|| {
-        let url = &spec.request.public_url;
-        RequestError::new(format!("{url} answered without a whole number at {SNAPSHOT_SEQUENCE_FIELD}"))
-    })?;
+    let failure = || response.error(&spec.request, &format!("without a whole number at {SNAPSHOT_SEQUENCE_FIELD}"));
+    let (number, message) = found.ok_or_else(failure)?;
     Ok((number, Frame { kind: FrameKind::Text, payload: message.into(), received_at_ns: wall_ns() }))
 }

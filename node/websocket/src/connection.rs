@@ -145,7 +145,7 @@ impl<'a> Connection<'a> {
         let mut intake = Intake::new(spec, &context.options, resume_point);
         protocol.server_values = ServerValues::used_by(outgoing.templates().chain(values.templates()));
         protocol.has_calls = calls.as_ref().is_some_and(|calls| calls.follow_greeting());
-        protocol.marking = Marking::new(spec, outlet.mark_origin().unwrap_or(now));
+        protocol.marking = Marking::new(spec, outlet.mark_origin.unwrap_or(now));
         intake.answers_after_commit = commits.is_some();
         Self {
             socket,
@@ -305,7 +305,7 @@ impl<'a> Connection<'a> {
         let now = Instant::now();
         self.is_subscribed = true;
         self.idle_since = now;
-        if self.outlet.mark_origin().is_some() {
+        if self.outlet.mark_origin.is_some() {
             self.protocol.prove_subscription(now);
         }
     }

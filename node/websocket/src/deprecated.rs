@@ -1,6 +1,15 @@
-//! Released names of public items that have since been renamed. Nothing in this workspace uses them.
+//! Released public items that have since been renamed or replaced. The daemon uses none of them.
+#![allow(deprecated, reason = "these items are made of each other")]
+
+mod archive;
+mod events;
+mod pages;
 
 use std::time::Duration;
+
+pub use archive::{Archive, ArchiveQuery, backfill};
+pub(crate) use events::ReleasedSender;
+pub use events::{SessionEvent, inbox};
 
 #[deprecated(note = "renamed to `DialLimiter`")]
 pub use crate::DialLimiter as Hosts;

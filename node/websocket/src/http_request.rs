@@ -11,8 +11,9 @@ use twinfeed_model::{
     spec::{NamedVariable, RequestSpec},
     template::{Piece, Template},
 };
-use twinfeed_net::{Error, HttpError, Request};
+use twinfeed_net::{Error, HttpError, Redactor, Request, response::excerpt};
 use twinfeed_runtime::clock::wall_ns;
+use twinfeed_writer::fill::FetchError;
 
 use super::{
     calls::{add_default_headers, call_before_connecting},
@@ -21,6 +22,9 @@ use super::{
     session::Subscription,
     values::Values,
 };
+
+/// Only this much of a response is searched for a text to quote.
+const QUOTED_BYTES_MAX: usize = 64 * 1024;
 
 /// Why a request has failed. The text has no secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,6 +51,39 @@ impl RequestError {
 impl From<Error> for RequestError {
     fn from(error: Error) -> Self {
         Self::outage(error.reason(), error.retry_after())
+    }
+}
+
+#[doc(hidden)]
+impl From<RequestError> for FetchError {
+    fn from(RequestError { reason, concerns_all, retry_after }: RequestError) -> Self {
+        let retry_after_ms = retry_after.map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
+        Self { reason, concerns_all, retry_after_ms }
+    }
+}
+
+/// A response with a successful status.
+pub(super) struct Response {
+    pub(super) body: Bytes,
+    /// What the request has sent, and the body may repeat.
+    sent: Redactor,
+}
+
+impl Response {
+    /// Returns the beginning of the body, without secrets.
+    pub(super) fn excerpt(&self) -> String {
+        let beginning = &self.body[..self.body.len().min(QUOTED_BYTES_MAX)];
+        match beginning.trim_ascii_start().first() {
+            Some(b'{' | b'[') => self.sent.quoted_safely(&String::from_utf8_lossy(beginning)),
+            _ => excerpt(beginning, &self.sent),
+        }
+    }
+
+    /// Returns an error that quotes the body. `why` completes "the provider answered …".
+    pub(super) fn error(&self, request: &RequestSpec, why: &str) -> RequestError {
+        let excerpt = self.excerpt();
+        let colon = if excerpt.is_empty() { "" } else { ": " };
+        RequestError::new(format!("{} answered {why}{colon}{excerpt}", request.public_url))
     }
 }
 
@@ -98,13 +135,13 @@ impl Placeholders {
     }
 }
 
-/// Sends the request, and returns the body of a successful response.
+/// Sends the request, and returns its response if the status is successful.
 pub(super) async fn send(
     feed: &Subscription,
     spec: &RequestSpec,
     placeholders: &Placeholders,
     response_bytes_max: usize,
-) -> Result<Bytes, RequestError> {
+) -> Result<Response, RequestError> {
     let url = &spec.public_url;
     if placeholders.could_form_reference() {
         return Err(RequestError::new(format!("a value for {url} looks like a reference to a secret")));
@@ -145,7 +182,7 @@ pub(super) async fn send(
     })?;
     let status = response.status;
     if status.is_success() {
-        return Ok(response.body);
+        return Ok(Response { body: response.body, sent: values.sent });
     }
     if let Some(bearer) = bearer.filter(|_| status == StatusCode::UNAUTHORIZED) {
         bearer.refused();

@@ -7,10 +7,9 @@
 //! `decoding` and `intake` until the end, as often as `moderation` allows. `session` reconnects with `backoff`, from a `cursor`
 //! (whose `replay` may begin too early), or ahead of an announced disconnect (`renewal`).
 //! `marking` turns the answers to pings into marks, which follow the frames into the inbox.
-//! `backfill` fetches missed messages from an archive, and `books` order books, both through `http_request`.
+//! `archive` fetches the pages of a provider's archive, and `books` order books, both through `http_request`.
 
-mod archive_pages;
-mod backfill;
+mod archive;
 mod backoff;
 mod books;
 mod calls;
@@ -49,14 +48,15 @@ mod upgrade;
 mod values;
 mod websocket_error;
 
-pub use backfill::{Archive, ArchiveQuery, backfill};
+#[doc(hidden)]
+pub use archive::fetch_page;
 pub use books::fetch_book;
 pub use context::{CursorReader, StreamContext};
 pub use deprecated::*;
 pub use http_request::RequestError;
 pub use moderation::{READ_PERIOD, ReadPeriod};
-pub use outlet::{FailureCause, SessionEvent};
-pub use session::{Session, SessionHandle, Subscription, inbox};
+pub use outlet::FailureCause;
+pub use session::{Session, SessionHandle, Subscription};
 pub use twinfeed_net::{
     DialLimiter, DialOptions, DialStage, Error, Policy, SecretSources, TlsConfigs, Tokens, UpgradeRefusal, fetch,
 };

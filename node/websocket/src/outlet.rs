@@ -16,7 +16,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use twinfeed_model::{
-    frame::{EndKind, FeedEvent, Frame},
+    frame::{EndKind, Frame, SubscriptionEvent},
     report::{SubscriptionReport, WARNING_PREFIX},
     spec::FeedSpec,
 };
@@ -27,21 +27,12 @@ use twinfeed_runtime::{
 };
 use twinfeed_writer::marks::Mark;
 
+use super::deprecated::ReleasedSender;
+
 /// Maximum number of frames in one event.
 pub(super) const BATCH_FRAMES_MAX: usize = 256;
 /// Shortest wait for the host's rate limit that is shown in the status.
 const WAIT_SHOWN: Duration = Duration::from_secs(1);
-
-/// An entry in the inbox of a session that supplies marks.
-#[derive(Debug)]
-pub enum SessionEvent {
-    Feed(FeedEvent),
-    /// A mark of the open subscription. It follows every frame that was read before its proof.
-    Marked {
-        subscription: u64,
-        mark: Mark,
-    },
-}
 
 /// Why a connection failed or ended, for callers that act on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,18 +98,16 @@ impl ShownProblems {
 /// The sending side of a session's inbox.
 #[derive(Debug)]
 pub(super) enum EventSender {
-    WithoutMarks(Sender<FeedEvent>),
-    /// The times of the marks count from `origin`.
-    WithMarks {
-        events: Sender<SessionEvent>,
-        origin: Instant,
-    },
+    Inbox(Sender<SubscriptionEvent>),
+    Released(ReleasedSender),
 }
 
 /// The output channels of a session.
 #[derive(Debug)]
 pub(super) struct SessionOutput {
     pub(super) events: EventSender,
+    /// The start of the clock that marks use, or `None` if the inbox takes no marks.
+    pub(super) mark_origin: Option<Instant>,
     pub(super) status: watch::Sender<SubscriptionReport>,
     pub(super) shown: watch::Sender<ShownProblems>,
     pub(super) stop: CancellationToken,
@@ -138,39 +127,27 @@ pub(super) struct SessionOutput {
 
 impl SessionOutput {
     /// Sends an event, waiting for space in the inbox. Returns false if the session must stop.
-    pub(super) async fn send(&self, event: FeedEvent) -> bool {
+    pub(super) async fn send(&self, event: SubscriptionEvent) -> bool {
         let weight = Weight { items: event.frames(), bytes: event.bytes() };
-        match &self.events {
-            EventSender::WithoutMarks(events) => self.enqueue(events, event, weight).await,
-            EventSender::WithMarks { events, .. } => self.enqueue(events, SessionEvent::Feed(event), weight).await,
-        }
-    }
-
-    /// Sends a mark like an event, if the inbox takes marks.
-    pub(super) async fn send_mark(&self, subscription: u64, mark: Mark) -> bool {
-        let EventSender::WithMarks { events, .. } = &self.events else { return true };
-        let weight = Weight { items: 1, bytes: size_of::<SessionEvent>() };
-        let is_sent = self.enqueue(events, SessionEvent::Marked { subscription, mark }, weight).await;
-        if let Mark::Alive { at_ms } = mark {
-            self.alive_ms.store(at_ms, Ordering::Relaxed);
-        }
-        is_sent
-    }
-
-    async fn enqueue<T>(&self, events: &Sender<T>, event: T, weight: Weight) -> bool {
+        let sending = async {
+            match &self.events {
+                EventSender::Inbox(events) => events.send(event, weight).await.is_ok(),
+                EventSender::Released(events) => events.send(event, weight).await,
+            }
+        };
         tokio::select! {
             biased;
-            sent = events.send(event, weight) => sent.is_ok(),
+            is_sent = sending => is_sent,
             () = self.stop.cancelled() => false,
         }
     }
 
-    /// Returns the start of the clock that marks use, or `None` if the inbox takes no marks.
-    pub(super) fn mark_origin(&self) -> Option<Instant> {
-        match self.events {
-            EventSender::WithoutMarks(_) => None,
-            EventSender::WithMarks { origin, .. } => Some(origin),
+    pub(super) async fn send_mark(&self, subscription: u64, mark: Mark) -> bool {
+        let is_sent = self.send(SubscriptionEvent::Marked { subscription, mark }).await;
+        if let Mark::Alive { at_ms } = mark {
+            self.alive_ms.store(at_ms, Ordering::Relaxed);
         }
+        is_sent
     }
 
     /// Sends frames in events of the usual size: a list or an overlap may have many more.
@@ -181,10 +158,10 @@ impl SessionOutput {
             self.cursor.send_replace(Some(cursor.into_owned()));
         }
         if frames.len() <= BATCH_FRAMES_MAX {
-            return self.send(FeedEvent::Frames { subscription, frames }).await;
+            return self.send(SubscriptionEvent::Frames { subscription, frames }).await;
         }
         for frames in frames.chunks(BATCH_FRAMES_MAX).map(<[Frame]>::to_vec) {
-            if !self.send(FeedEvent::Frames { subscription, frames }).await {
+            if !self.send(SubscriptionEvent::Frames { subscription, frames }).await {
                 return false;
             }
         }
@@ -240,7 +217,7 @@ impl SessionOutput {
             status.connected_since_ms = wall_ms();
         });
         let connect_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-        self.send(FeedEvent::Opened { subscription, connect_ms }).await
+        self.send(SubscriptionEvent::Opened { subscription, connect_ms }).await
     }
 
     pub(super) async fn closed(&self, subscription: u64, kind: EndKind, reason: String) -> bool {
@@ -251,13 +228,13 @@ impl SessionOutput {
             status.reconnects += 1;
             status.last_error.clone_from(&reason);
         });
-        self.send(FeedEvent::Closed { subscription, kind, reason }).await
+        self.send(SubscriptionEvent::Closed { subscription, kind, reason }).await
     }
 
     pub(super) async fn gave_up(&self, reason: String) {
         warn!(url = %self.url, reason, "gave up on the subscription");
         self.status.send_modify(|status| status.gave_up = Some(reason.clone()));
-        self.send(FeedEvent::GaveUp { reason }).await;
+        self.send(SubscriptionEvent::GaveUp { reason }).await;
     }
 
     /// Reports that the next connection leaves out the cursor. The status still has the server's refusal.

@@ -20,7 +20,7 @@ use tracing::{debug, warn};
 use twinfeed_model::{
     connection_keys::FATAL_CLOSE_CODES,
     feed_url::FeedUrl,
-    frame::{EndKind, FeedEvent},
+    frame::{EndKind, SubscriptionEvent},
     report::SubscriptionReport,
     spec::FeedSpec,
 };
@@ -33,7 +33,7 @@ use super::{
     context::StreamContext,
     cursor::{ResumePoint, may_refuse_cursor},
     dial::{DialTarget, client_for, dial},
-    outlet::{EventSender, FailureCause, Problem, SessionEvent, SessionOutput},
+    outlet::{EventSender, FailureCause, Problem, SessionOutput},
     renewal,
 };
 
@@ -69,11 +69,7 @@ impl Subscription {
 /// Creates the channel from a session to its writer. It holds at most `websocket.message.queue.size` frames, and at
 /// most 1 MiB or one message. A session also holds one batch that waits for space: up to 256 frames, and 256 KiB plus
 /// one message.
-pub fn inbox(spec: &FeedSpec) -> (Sender<FeedEvent>, Receiver<FeedEvent>) {
-    bounded_inbox(spec)
-}
-
-fn bounded_inbox<T>(spec: &FeedSpec) -> (Sender<T>, Receiver<T>) {
+pub(super) fn bounded_inbox<T>(spec: &FeedSpec) -> (Sender<T>, Receiver<T>) {
     queue::channel(spec.queue_frames_max, INBOX_BYTES.max(spec.message_bytes_max))
 }
 
@@ -148,19 +144,23 @@ enum Renewal<'a> {
 }
 
 impl Session {
-    /// Prepares a session that sends its events to `out`, see [`inbox`]. Nothing is dialed before `run`.
-    pub fn new(subscription: Subscription, out: Sender<FeedEvent>) -> (Self, SessionHandle) {
-        Self::sending_to(subscription, EventSender::WithoutMarks(out))
-    }
-
-    /// Prepares a session that also supplies marks, whose times count from `origin`, and returns its inbox too.
-    pub fn with_marks(subscription: Subscription, origin: Instant) -> (Self, SessionHandle, Receiver<SessionEvent>) {
+    /// Prepares a session, and returns its inbox too. The times of its marks count from `origin`. Nothing is dialed before
+    /// `run`.
+    #[doc(hidden)]
+    pub fn subscribe(
+        subscription: Subscription,
+        origin: Instant,
+    ) -> (Self, SessionHandle, Receiver<SubscriptionEvent>) {
         let (events, inbox) = bounded_inbox(&subscription.spec);
-        let (session, handle) = Self::sending_to(subscription, EventSender::WithMarks { events, origin });
+        let (session, handle) = Self::sending_to(subscription, EventSender::Inbox(events), Some(origin));
         (session, handle, inbox)
     }
 
-    fn sending_to(subscription: Subscription, events: EventSender) -> (Self, SessionHandle) {
+    pub(super) fn sending_to(
+        subscription: Subscription,
+        events: EventSender,
+        mark_origin: Option<Instant>,
+    ) -> (Self, SessionHandle) {
         let url = subscription.url.public.clone();
         let (status, watched) =
             watch::channel(SubscriptionReport { url: url.clone(), ..SubscriptionReport::default() });
@@ -177,6 +177,7 @@ impl Session {
         };
         let outlet = SessionOutput {
             events,
+            mark_origin,
             status,
             shown: watch::Sender::default(),
             stop,
@@ -415,7 +416,10 @@ impl Session {
         let next = self.next(error, backoff, wait);
         // The last failure is reported by `GaveUp` instead, since there is no next attempt.
         if matches!(next, SessionStep::GivesUp(_))
-            || self.outlet.send(FeedEvent::ConnectFailed { kind: error.kind(), reason, attempt, retry_in_ms }).await
+            || self
+                .outlet
+                .send(SubscriptionEvent::ConnectFailed { kind: error.kind(), reason, attempt, retry_in_ms })
+                .await
         {
             next
         } else {

@@ -50,7 +50,7 @@ fn frame(text: &str) -> Seen {
 /// The outside of a running session.
 struct Client {
     handle: SessionHandle,
-    inbox: Receiver<SessionEvent>,
+    inbox: Receiver<SubscriptionEvent>,
     listener: TcpListener,
     origin: Instant,
     subscription: u64,
@@ -68,7 +68,7 @@ async fn with_session(pairs: &[(&str, &str)], test: impl AsyncFnOnce(&mut Client
         least.iter().chain(pairs).map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let feed = ConnectorSpec::parse("c", &config).unwrap().0.feed;
     let origin = Instant::now() - Duration::from_secs(5);
-    let (session, handle, inbox) = Session::with_marks(Subscription::new(feed, false, DialOptions::default()), origin);
+    let (session, handle, inbox) = Session::subscribe(Subscription::new(feed, false, DialOptions::default()), origin);
     let session =
         session.with_context(StreamContext { options: Arc::new(FeedOptions::of(&config)), ..Default::default() });
     let mut client = Client { handle, inbox, listener, origin, subscription: 0, subscribed_ms: 0, alive_ms: 0 };
@@ -96,15 +96,15 @@ impl Client {
         let mut seen = Vec::new();
         while !seen.contains(&last) {
             match self.inbox.recv().await.unwrap() {
-                SessionEvent::Feed(FeedEvent::Opened { subscription, .. }) => {
+                SubscriptionEvent::Opened { subscription, .. } => {
                     self.subscription = subscription;
                     seen.push(Seen::Opened);
                 }
-                SessionEvent::Feed(FeedEvent::Frames { frames, .. }) => {
+                SubscriptionEvent::Frames { frames, .. } => {
                     seen.extend(frames.iter().map(|it| frame(str::from_utf8(&it.payload).unwrap())));
                 }
-                SessionEvent::Feed(FeedEvent::Closed { .. }) => seen.push(Seen::Closed),
-                SessionEvent::Marked { subscription, mark } => {
+                SubscriptionEvent::Closed { .. } => seen.push(Seen::Closed),
+                SubscriptionEvent::Marked { subscription, mark } => {
                     assert_eq!(subscription, self.subscription);
                     seen.extend((!matches!(mark, Mark::AnswersPings(_))).then(|| self.note(mark)));
                 }

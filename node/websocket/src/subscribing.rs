@@ -11,6 +11,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     mem,
     ops::Range,
+    sync::Arc,
     time::Duration,
 };
 
@@ -91,6 +92,8 @@ pub(super) struct Subscriber<'a> {
     rejected_symbols: BTreeSet<usize>,
     /// The rejected hand-written messages, and whether each was also acknowledged, so that only a part of it failed.
     rejected_messages: BTreeMap<usize, bool>,
+    /// The rejected symbols and messages that the writer knows of.
+    reported: [Vec<usize>; 2],
     retry_at: Option<Instant>,
     retry_wait: Duration,
     silence: Option<SilenceWatch>,
@@ -123,6 +126,7 @@ impl<'a> Subscriber<'a> {
             suspects: BTreeSet::new(),
             rejected_symbols: BTreeSet::new(),
             rejected_messages: BTreeMap::new(),
+            reported: Default::default(),
             retry_at: None,
             retry_wait: RETRIES.first(),
             silence,
@@ -430,6 +434,20 @@ impl<'a> Subscriber<'a> {
             self.retry_wait = RETRIES.after(self.retry_wait);
             self.queue.extend(skipped);
         }
+    }
+
+    /// Returns the rejected symbols if they have changed since the last call. It is not known what a hand-written message
+    /// subscribes to, so a rejected one counts as a symbol that is named by its position. Its text may have a secret.
+    pub(super) fn take_changed_refusals(&mut self) -> Option<Vec<Arc<str>>> {
+        let [symbols, messages] = &mut self.reported;
+        if self.rejected_symbols.iter().eq(&*symbols) && self.rejected_messages.keys().eq(&*messages) {
+            return None;
+        }
+        *symbols = self.rejected_symbols.iter().copied().collect();
+        *messages = self.rejected_messages.keys().copied().collect();
+        let symbols = symbols.iter().map(|symbol| self.rules.names[*symbol].as_str().into());
+        let messages = messages.iter().map(|position| format!("subscription-message-{}", position + 1).into());
+        Some(symbols.chain(messages).collect())
     }
 
     /// Describes what is rejected and what is silent. `last_rejection` is the server's text, safe to display.

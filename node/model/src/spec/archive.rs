@@ -1,12 +1,17 @@
 //! How the provider's archive is asked for the messages of a gap (docs/backfill.md).
 
+use twinfeed_writer::{
+    fill::{Addressing, ArchiveRules, PageOrder},
+    reader::Reader,
+};
+
 use super::{
     BackfillSpec, CHANNEL, ConfigReader, CursorSpec, SymbolRules, names_a_symbol,
     request::{RequestKeys, RequestSpec},
 };
 use crate::{
     archive_keys as keys,
-    message_match::Pointer,
+    message_match::{MessageMatch, Pointer},
     reply::ReplyTemplate,
     rule_keys::CURSOR_FIELD,
     spec_keys::{BACKFILL_LIST, BACKFILL_MESSAGE, BACKFILL_URL, DEDUP_MODE},
@@ -15,8 +20,10 @@ use crate::{
 
 const NUMBERS: [&str; 4] = ["{from}", "{to}", "{count}", CHANNEL];
 const STARTS: [&str; 4] = ["{from_ms}", "{from_s}", "{from_iso}", CURSOR];
-const ENDS: [&str; 3] = ["{to_ms}", "{to_s}", "{to_iso}"];
+const ENDS: [&str; 4] = ["{to_ms}", "{to_s}", "{to_iso}", TO_CURSOR];
+const IN_SECONDS: [&str; 2] = ["{from_s}", "{to_s}"];
 const CURSOR: &str = "{cursor}";
+const TO_CURSOR: &str = "{to_cursor}";
 const PAGE: &str = "{page}";
 pub(super) const SYMBOL_PLACEHOLDERS: [&str; 3] = ["{symbol}", "{symbol_lower}", "{symbol_upper}"];
 
@@ -40,7 +47,7 @@ pub struct ArchiveSpec {
     pub is_by_number: bool,
     /// The request names the cursor of the last record before the gap.
     pub uses_cursor: bool,
-    /// The request names the end of the period.
+    /// The request names the end of the period, or the cursor there.
     pub has_end: bool,
     /// Each symbol needs its own requests.
     pub is_per_symbol: bool,
@@ -53,6 +60,53 @@ pub struct ArchiveSpec {
     pub period_ms_max: Option<u64>,
     pub age_ms_max: u64,
     pub bytes_max: usize,
+    /// The value of `{to_cursor}` if no cursor after the gap is known.
+    #[doc(hidden)]
+    pub cursor_end: String,
+    /// The messages of the feed that the archive has.
+    #[doc(hidden)]
+    pub archived: Option<MessageMatch>,
+    /// What a successful response looks like, besides its status.
+    #[doc(hidden)]
+    pub success: Option<MessageMatch>,
+    /// Where a message has its time, unless that is the field of the record's timestamp.
+    #[doc(hidden)]
+    pub time: Option<Pointer>,
+    allows_compaction: bool,
+    time_unit_ms: u64,
+}
+
+impl ArchiveSpec {
+    /// Returns what the writer needs to know about the archive. `time` reads the time of a message.
+    #[doc(hidden)]
+    pub fn rules(&self, feed_cursor: Option<&CursorSpec>, time: Option<Reader<Option<u64>>>) -> ArchiveRules {
+        ArchiveRules {
+            addressing: match (self.is_by_number, self.uses_cursor) {
+                (true, _) => Addressing::Numbers,
+                (false, true) => Addressing::Cursor,
+                (false, false) => Addressing::Period,
+            },
+            has_end: self.has_end,
+            is_per_symbol: self.is_per_symbol,
+            paging: match &self.paging {
+                None => PageOrder::None,
+                Some(Paging { in_last_item: Some(_), .. }) => PageOrder::LastItem,
+                Some(Paging { in_response: Some(_), .. }) => PageOrder::Token,
+                Some(_) => PageOrder::Numbered,
+            },
+            time_unit_ms: self.time_unit_ms,
+            requests_per_minute: self.requests_per_minute,
+            margin_ms: self.margin_ms,
+            period_ms_max: self.period_ms_max,
+            age_ms_max: self.age_ms_max,
+            bytes_max: self.bytes_max,
+            allows_compaction: self.allows_compaction,
+            fills_only_holes: false,
+            is_archived: self.archived.clone().map(MessageMatch::into_reader),
+            time,
+            cursor: feed_cursor.or(self.cursor.as_ref()).cloned().map(CursorSpec::into_reader),
+        }
+    }
 }
 
 /// The values of `{page}`.
@@ -86,6 +140,12 @@ impl From<&BackfillSpec> for ArchiveSpec {
             period_ms_max: None,
             age_ms_max: 0,
             bytes_max: usize::MAX,
+            cursor_end: String::new(),
+            archived: None,
+            success: None,
+            time: None,
+            allows_compaction: false,
+            time_unit_ms: 1,
         }
     }
 }
@@ -135,8 +195,17 @@ impl ConfigReader<'_> {
             period_ms_max: Some(self.unsigned(keys::BACKFILL_PERIOD_MAX_MS)).filter(|ms| *ms > 0),
             age_ms_max: self.unsigned(keys::BACKFILL_AGE_MAX_MS),
             bytes_max: usize::try_from(self.unsigned(keys::BACKFILL_BYTES_MAX)).unwrap_or(usize::MAX),
+            cursor_end: self.text(keys::BACKFILL_CURSOR_END).unwrap_or_default(),
+            archived: self.message_match(keys::BACKFILL_MATCH),
+            success: self.message_match(keys::BACKFILL_SUCCESS_MATCH),
+            time: self.pointer(keys::BACKFILL_TIME_FIELD),
+            allows_compaction: self.flag(keys::BACKFILL_COMPACTED),
+            time_unit_ms: if IN_SECONDS.iter().any(|it| self.archive_request_uses(it)) { 1_000 } else { 1 },
             request,
         };
+        if self.is_given(keys::BACKFILL_CURSOR_END) && !self.archive_request_uses(TO_CURSOR) {
+            self.lacks(keys::BACKFILL_CURSOR_END, "{to_cursor} in the request");
+        }
         if let Some((message, hint)) = self.archive_conflict(&spec, symbols) {
             self.error(BACKFILL_URL, message, hint);
         }
@@ -162,6 +231,10 @@ impl ConfigReader<'_> {
             Some(number) if !spec.is_by_number => (
                 format!("{number} belongs to a request by sequence number, but this one names a period or a cursor"),
                 "remove one of the two kinds of placeholder".to_owned(),
+            ),
+            _ if self.archive_request_uses(TO_CURSOR) && !spec.uses_cursor => (
+                format!("{TO_CURSOR} ends a range of cursors, but the request has no {CURSOR} to begin it"),
+                format!("add {CURSOR}, or end a period with {{to_ms}}"),
             ),
             _ if !spec.is_by_number && !STARTS.iter().any(|start| self.archive_request_uses(start)) => (
                 "The request names the end of the gap, but not its start".to_owned(),

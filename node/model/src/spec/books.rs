@@ -1,6 +1,11 @@
 //! How order books are fetched by HTTP, and how their updates are numbered (docs/books.md).
 
 use serde_json::Value;
+use twinfeed_writer::{
+    reader::Reader,
+    snapshots::{BookRules, UpdateNumbers},
+};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     ConfigReader, SymbolRules,
@@ -78,6 +83,21 @@ impl BookSpec {
         }
         let first = self.update_start.as_ref().and_then(|(at, added)| number(at, message)?.checked_add(*added));
         Some(BookUpdate { symbol: self.symbol.text(message)?.into_owned(), first, last })
+    }
+
+    /// Returns what the writer needs to know about the books.
+    #[doc(hidden)]
+    pub fn rules(&self) -> BookRules {
+        let spec = self.clone();
+        let numbers = |BookUpdate { symbol, first, last }| UpdateNumbers { symbol, first, last };
+        // The debug form of a request hides its texts.
+        let settings = format!("{self:?}{:?}", Vec::from_iter(self.request.texts()));
+        BookRules {
+            update: Reader::new(move |message| spec.update(message).map(numbers)),
+            requests_per_minute: self.requests_per_minute,
+            interval_ms: self.interval_ms,
+            digest: xxh3_64(settings.as_bytes()),
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 
 use super::ConfigReader;
 use crate::{
+    archive_keys::{BACKFILL_MATCH, BACKFILL_SUCCESS_MATCH},
     feed_keys as keys,
     message_match::{LANGUAGE, MessageMatch},
     rule_keys::{FILTER_MATCH, REPLY_KEEP, SNAPSHOT_MATCH},
@@ -56,7 +57,7 @@ impl ConfigReader<'_> {
 
     /// Returns whether messages are still written if this key matches all of them.
     fn may_match_all(&mut self, key: &str) -> bool {
-        [keys::SUBSCRIBE_AFTER, FILTER_MATCH, SNAPSHOT_MATCH].contains(&key)
+        [keys::SUBSCRIBE_AFTER, FILTER_MATCH, SNAPSHOT_MATCH, BACKFILL_MATCH, BACKFILL_SUCCESS_MATCH].contains(&key)
             || key == keys::REPLY_MATCH && self.flag(REPLY_KEEP)
     }
 

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use twinfeed_dedup::{Delivery, Fields, MessageIdentity};
+use twinfeed_writer::{reader::TextReader, snapshots::RefreshRules};
 
 use super::{
     ConfigReader, FeedSpec,
@@ -45,6 +46,13 @@ impl FeedRules {
             None => Delivery::Live,
         }
     }
+
+    /// Returns how the feed's own snapshots are fetched again, if they are.
+    #[doc(hidden)]
+    pub fn refresh(&self) -> Option<RefreshRules> {
+        let SnapshotSpec { is_snapshot, interval_ms } = self.snapshot.clone().filter(|it| it.interval_ms > 0)?;
+        Some(RefreshRules { is_snapshot: is_snapshot.into_reader(), interval_ms })
+    }
 }
 
 /// The rules that decide which messages reach the merge, and with which bytes. Both subscriptions must have the same.
@@ -75,6 +83,12 @@ impl CursorSpec {
             (1..=CURSOR_BYTES_MAX).contains(&text.len()) && text != "null" && !text.starts_with(['{', '['])
         };
         self.field.text(message).filter(|text| is_usable(text))
+    }
+
+    /// Returns [`Self::of`] as a function for the writer.
+    #[doc(hidden)]
+    pub fn into_reader(self) -> TextReader {
+        TextReader::new(move |message| self.of(message))
     }
 }
 

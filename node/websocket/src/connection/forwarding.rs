@@ -5,7 +5,7 @@ use std::{mem, sync::atomic::Ordering, time::Duration};
 
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
-use twinfeed_model::frame::Frame;
+use twinfeed_model::frame::{Frame, SubscriptionEvent};
 use twinfeed_writer::marks::{HANDOVER_MS, Mark};
 
 use super::{Connection, ConnectionEnd};
@@ -54,7 +54,7 @@ impl Connection<'_> {
     /// the ping for that. A feed that distributes its messages cannot wait, because they need their answers.
     fn awaits_handover(&self) -> bool {
         let is_alone = self.context.report.as_ref().is_some_and(|report| needs_handover(&report.borrow()));
-        if !is_alone || self.outlet.mark_origin().is_none() || self.spec.rules.messages.is_distributed {
+        if !is_alone || self.outlet.mark_origin.is_none() || self.spec.rules.messages.is_distributed {
             return false;
         }
         let due_ms = self.marks.iter().find_map(|(_, mark)| match mark {
@@ -127,12 +127,21 @@ impl Connection<'_> {
 
     /// Forwards the collected frames and marks, waiting for space in the inbox. Returns false if the session must stop.
     pub(super) async fn forward(&mut self) -> bool {
+        // A mark claims every symbol that is not known to be refused, so the refusals go first.
+        if self.is_open
+            && let Some(symbols) = self.protocol.subscriber.take_changed_refusals()
+            && !self.forward_other(self.outlet.send(SubscriptionEvent::Refused { symbols })).await
+        {
+            return false;
+        }
         let mut forwarded = 0;
         for (position, mark) in mem::take(&mut self.marks) {
             let later = self.intake.frames.split_off(position - forwarded);
             let earlier = mem::replace(&mut self.intake.frames, later);
             forwarded = position;
-            if !(self.forward_frames(earlier).await && self.forward_mark(mark).await) {
+            if !(self.forward_frames(earlier).await
+                && self.forward_other(self.outlet.send_mark(self.subscription, mark)).await)
+            {
                 return false;
             }
         }
@@ -168,10 +177,10 @@ impl Connection<'_> {
         true
     }
 
-    async fn forward_mark(&mut self, mark: Mark) -> bool {
+    /// Sends an event that is not data, so it does not restart the idle timeout. The wait for space counts towards no timeout.
+    async fn forward_other(&mut self, sending: impl Future<Output = bool>) -> bool {
         let full_since = Instant::now();
-        let is_sent = self.outlet.send_mark(self.subscription, mark).await;
-        // A mark is not data, so it does not restart the idle timeout. The wait for space counts towards no timeout.
+        let is_sent = sending.await;
         let waited = full_since.elapsed();
         self.protocol.extend_deadlines(waited);
         self.alive_at += waited;

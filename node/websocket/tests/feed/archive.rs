@@ -1,4 +1,5 @@
 //! Requests to a provider's archive for a period, and for its order books.
+#![allow(deprecated, reason = "the released client of an archive is tested too")]
 
 use std::time::{Duration, Instant};
 
@@ -12,20 +13,20 @@ use twinfeed_websocket::{Archive, ArchiveQuery, RequestError, Subscription, fetc
 use crate::kit::{Listening, listen, request_head, subscription, texts};
 
 /// Returns the configuration with these keys, in which `HTTP` stands for the server.
-fn config(server: &str, keys: &[(&str, &str)]) -> Config {
+pub(crate) fn config(server: &str, keys: &[(&str, &str)]) -> Config {
     let http = server.replace("ws://", "http://").replace("/feed", "");
     let least = [("websocket.url", server), ("kafka.topic", "t")];
     least.iter().chain(keys).map(|(key, value)| ((*key).to_owned(), value.replace("HTTP", &http))).collect()
 }
 
-fn configure(server: &Listening, keys: &[(&str, &str)]) -> (Subscription, FeedOptions) {
+pub(crate) fn configure(server: &Listening, keys: &[(&str, &str)]) -> (Subscription, FeedOptions) {
     let config = config(&server.url, keys);
     let pairs: Vec<(&str, &str)> = config.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     (subscription(&server.url, &pairs), FeedOptions::of(&config))
 }
 
 /// Answers one request with each status and body, and returns the requests.
-async fn serve(server: &Listening, responses: &[(&str, &str)]) -> Vec<String> {
+pub(crate) async fn serve(server: &Listening, responses: &[(&str, &str)]) -> Vec<String> {
     let mut requests = Vec::new();
     for (status, body) in responses {
         let mut tcp = server.tcp().await;
@@ -224,6 +225,12 @@ fn an_archive_and_books_work_with_each_other_feature_or_are_refused() {
         (&period, &[("twinfeed.backfill.page.field", "/next")], "without {page} in the request"),
         (&period, &[("twinfeed.backfill.method", "GET"), ("twinfeed.backfill.body", "x")], "has no body"),
         (&[("twinfeed.backfill.age.max.ms", "5000")], &[], "without twinfeed.backfill.url"),
+        (&url("HTTP/{from_ms}/{to_cursor}"), &[], "has no {cursor} to begin it"),
+        (&period, &[("twinfeed.backfill.cursor.end", "latest")], "without {to_cursor} in the request"),
+        (&period, &[("twinfeed.backfill.match", "trade")], "expected a condition"),
+        (&period, &[("twinfeed.backfill.success.match", "/code=")], "has no value"),
+        (&period, &[("twinfeed.backfill.time.field", "T")], "not a JSON pointer"),
+        (&[("twinfeed.backfill.compacted", "true")], &[], "without twinfeed.backfill.url"),
         (&BOOKS[..1], &[], "without twinfeed.symbol.field"),
         (&BOOKS, &cursor, "a replay repeats updates"),
         (&BOOKS, &holdback, "to arrive in order"),

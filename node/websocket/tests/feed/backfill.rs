@@ -1,4 +1,5 @@
 //! Backfill: fetching messages that no connection delivered from the feed's archive.
+#![allow(deprecated, reason = "the released client of an archive is tested too")]
 
 use tokio::io::AsyncWriteExt as _;
 use twinfeed_websocket::{Subscription, backfill};

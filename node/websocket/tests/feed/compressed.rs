@@ -1,4 +1,5 @@
 //! A feed session and servers that compress messages inside their frames.
+#![allow(deprecated, reason = "the kit delivers the released events")]
 
 use std::io::Write;
 

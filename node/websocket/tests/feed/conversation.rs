@@ -1,5 +1,6 @@
 //! Subscription handshakes of different servers: which side sends first, rate limits, and responses that are not
 //! data.
+#![allow(deprecated, reason = "the kit delivers the released events")]
 
 use std::time::{Duration, Instant};
 

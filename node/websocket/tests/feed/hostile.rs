@@ -1,5 +1,6 @@
 //! A feed session and servers that are broken or hostile. Each attack must end with a reason that names it, and the
 //! session must serve the next connection as if nothing had happened.
+#![allow(deprecated, reason = "the kit delivers the released events")]
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,9 @@
 //! Fixtures for the feed tests: a session under test, and a listener that can act as any server. Tests wait for
 //! conditions with a deadline instead of sleeping; a missing event fails the test.
+#![allow(
+    deprecated,
+    reason = "a session of the released API sends no pings for marks, which these servers do not expect"
+)]
 #![allow(dead_code, reason = "each test binary uses its part of the kit")]
 #![allow(clippy::disallowed_methods, reason = "tests spawn the session under test themselves")]
 #![allow(clippy::result_large_err, reason = "the type of tungstenite's callback")]

@@ -15,6 +15,7 @@ mod keep_alive;
 mod kit;
 mod logins;
 mod messages;
+mod pages;
 mod pairs;
 mod rebinding;
 mod renewal;

@@ -1,4 +1,5 @@
 //! A feed session against well-behaved servers: order, batches, subscriptions, reconnects, backpressure, stopping.
+#![allow(deprecated, reason = "the kit delivers the released events")]
 
 use std::time::Duration;
 

@@ -1,6 +1,13 @@
 //! Symbols that are subscribed from a template, and of which one is rejected or silent.
 
-use crate::kit::{DEADLINE, Feed, Server, listen, receive_text, send_text, texts};
+use std::sync::Arc;
+
+use tokio::time::{Instant, timeout};
+use twinfeed_model::{frame::SubscriptionEvent, spec::FeedOptions};
+use twinfeed_runtime::queue::Receiver;
+use twinfeed_websocket::{Session, SessionHandle, StreamContext};
+
+use crate::kit::{DEADLINE, Feed, Server, config, listen, receive_text, send_text, subscription, texts};
 
 const KEYS: [(&str, &str); 6] = [
     ("twinfeed.symbols", "BTC,OLD,ETH"),
@@ -17,7 +24,7 @@ const ERROR: &str = r#"{"error":"unknown"}"#;
 async fn converse(socket: &mut Server, script: &[(&str, &str)]) {
     for (expected, answer) in script {
         // Pings would keep `receive_text` waiting for ever.
-        let received = tokio::time::timeout(DEADLINE, receive_text(socket)).await.expect(expected);
+        let received = timeout(DEADLINE, receive_text(socket)).await.expect(expected);
         assert_eq!(received, *expected);
         send_text(socket, answer).await;
     }
@@ -95,4 +102,57 @@ async fn a_silent_symbol_is_named_and_subscribed_again_on_the_same_connection() 
     }
     assert_eq!(feed.handle.status().borrow().reconnects, 0);
     feed.stop().await;
+}
+
+/// Starts a session that skips rejected subscriptions.
+fn start_skipping(url: &str, keys: &[(&str, &str)]) -> (SessionHandle, Receiver<SubscriptionEvent>) {
+    let keys = [keys, &[("twinfeed.websocket.subscription.reject.action", "skip")]].concat();
+    let options = Arc::new(FeedOptions::of(&config(url, &keys)));
+    let (session, handle, events) = Session::subscribe(subscription(url, &keys), Instant::now());
+    tokio::spawn(session.with_context(StreamContext { options, ..StreamContext::default() }).run());
+    (handle, events)
+}
+
+async fn next_event(events: &mut Receiver<SubscriptionEvent>) -> SubscriptionEvent {
+    timeout(DEADLINE, events.recv()).await.expect("an event within the deadline").expect("a running session")
+}
+
+/// Expects the connection to open, and returns the refusals, which must precede every frame and mark.
+async fn first_refusals(events: &mut Receiver<SubscriptionEvent>) -> Vec<Arc<str>> {
+    match [next_event(events).await, next_event(events).await] {
+        [SubscriptionEvent::Opened { .. }, SubscriptionEvent::Refused { symbols }] => symbols,
+        other => panic!("expected Opened and Refused, got {other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn the_writer_is_told_when_a_symbol_is_refused_and_when_it_is_accepted_again() {
+    let server = listen().await;
+    let (handle, mut events) =
+        start_skipping(&server.url, &[&KEYS[..], &[("twinfeed.symbols", "BTC,ETH,OLD")]].concat());
+    let (mut socket, _) = server.websocket().await;
+    let script = [(r#"{"sub":["btc@trade","eth@trade"],"id":1}"#, OK), (r#"{"sub":["old@trade"],"id":2}"#, ERROR)];
+    converse(&mut socket, &script).await;
+    assert_eq!(first_refusals(&mut events).await, [Arc::from("OLD")]);
+    converse(&mut socket, &[(r#"{"sub":["old@trade"],"id":3}"#, OK)]).await;
+    let symbols = loop {
+        match next_event(&mut events).await {
+            SubscriptionEvent::Marked { .. } => {}
+            SubscriptionEvent::Refused { symbols } => break symbols,
+            other => panic!("expected Refused, got {other:?}"),
+        }
+    };
+    assert!(symbols.is_empty(), "{symbols:?}");
+    handle.stop().await;
+}
+
+#[tokio::test]
+async fn a_refused_hand_written_message_is_named_by_its_position() {
+    let server = listen().await;
+    let keys = [("twinfeed.symbols", "BTC"), ("websocket.subscription.message", r#"{"sub":"news"}"#)];
+    let (handle, mut events) = start_skipping(&server.url, &[&KEYS[..], &keys].concat());
+    let (mut socket, _) = server.websocket().await;
+    converse(&mut socket, &[(r#"{"sub":"news"}"#, ERROR), (r#"{"sub":["btc@trade"],"id":1}"#, OK)]).await;
+    assert_eq!(first_refusals(&mut events).await, [Arc::from("subscription-message-1")]);
+    handle.stop().await;
 }

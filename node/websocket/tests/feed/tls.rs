@@ -1,4 +1,5 @@
 //! TLS: the CA must be trusted, the certificate must name the host, and the handshake has a timeout.
+#![allow(deprecated, reason = "the kit delivers the released events")]
 
 use std::{net::SocketAddr, sync::Arc};
 
