@@ -9,7 +9,7 @@
 //! | the header `tf`, to which fields are only appended | `kafka/record.rs` |
 //! | writing a transaction; reading a topic's tail | `kafka/producer/client.rs`; `kafka/tail/reading.rs` |
 //! | gap flags in records | `coverage/gap_log.rs`, `kafka/producer/ledger.rs` |
-//! | `wsctl connector coverage`; reading for a fill | `kafka/checkpoints/queries.rs`, `coverage/evidence.rs`, `coverage/table.rs`; `kafka/tail/scan.rs` |
+//! | `wsctl connector coverage`; reading for a fill | `kafka/checkpoints/queries.rs`, `coverage/`; `kafka/tail/scan.rs` |
 //! | writing and reading the checkpoint topic | `kafka/checkpoints/writing.rs`, `kafka/checkpoints/reading.rs` |
 //! | producer settings | `kafka/options.rs`, `kafka/properties.rs`, `kafka/overrides.rs`, `kafka/metadata/history.rs` |
 //! | creating a topic; its limits | `kafka/topic.rs`; `kafka/metadata/limits.rs`, `kafka/producer/preparation.rs` |
