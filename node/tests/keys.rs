@@ -55,8 +55,8 @@ const PAGES: &str = "websocket/tests/feed/archive.rs::pages_are_followed_by_toke
 const PARTS: &str =
     "websocket/tests/feed/archive.rs::a_long_period_is_requested_in_parts_within_the_rate_limit_and_after_retry_after";
 const BOOK: &str = "websocket/tests/feed/archive.rs::a_book_is_fetched_with_its_number_and_wrapped_with_its_symbol";
-const BOOKS_DUE: &str =
-    "src/pipeline/books_test.rs::a_book_is_fetched_again_after_a_gap_a_break_or_its_interval_and_within_the_rate_limit";
+const BOOK_RULES: &str =
+    "websocket/tests/feed/archive.rs::the_settings_of_books_become_their_rules_and_each_changes_the_digest";
 
 const DELISTED: &str = "websocket/tests/feed/symbols.rs::the_other_symbols_go_on_when_one_is_delisted_and_it_returns_when_it_is_listed_again";
 const SILENT: &str =
@@ -167,9 +167,9 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
     ("twinfeed.snapshot.body", BOOK, "twinfeed.snapshot.body"),
     ("twinfeed.snapshot.message", BOOK, "twinfeed.snapshot.message"),
     ("twinfeed.snapshot.sequence.field", BOOK, "twinfeed.snapshot.sequence.field"),
-    ("twinfeed.snapshot.requests.per.minute", BOOKS_DUE, "twinfeed.snapshot.requests.per.minute"),
+    ("twinfeed.snapshot.requests.per.minute", BOOK_RULES, "twinfeed.snapshot.requests.per.minute"),
     ("twinfeed.snapshot.update.sequence.field", BOOK, "update.last"),
-    ("twinfeed.snapshot.update.first.field", BOOKS_DUE, "a24-24"),
+    ("twinfeed.snapshot.update.first.field", BOOK_RULES, "twinfeed.snapshot.update.first.field"),
     ("twinfeed.snapshot.update.previous.field", BOOK, "twinfeed.snapshot.update.previous.field"),
     ("twinfeed.snapshot.update.match", BOOK, "twinfeed.snapshot.update.match"),
     ("twinfeed.gap.topic.name", CHOSEN, "t-gaps"),

@@ -195,6 +195,27 @@ async fn a_book_is_fetched_with_its_number_and_wrapped_with_its_symbol() {
 }
 
 #[test]
+fn the_settings_of_books_become_their_rules_and_each_changes_the_digest() {
+    let books = |keys: &[(&str, &str)]| {
+        FeedOptions::of(&config("ws://127.0.0.1:1/feed", &[&BOOKS[..], keys].concat())).books.expect("books")
+    };
+    let rate = ("twinfeed.snapshot.requests.per.minute", "7");
+    let interval = ("twinfeed.snapshot.interval.ms", "5000");
+    let first = ("twinfeed.snapshot.update.first.field", "/U");
+    let set = books(&[rate, interval, first]);
+    assert_eq!((set.rules().requests_per_minute, set.rules().interval_ms), (7, 5_000));
+    assert_eq!(set.update(br#"{"s":"A","U":4,"u":9}"#).expect("an update").first, Some(4));
+
+    let digest = books(&[]).rules().digest;
+    assert_eq!(books(&[]).rules().digest, digest);
+    for key in [rate, interval, first, ("twinfeed.snapshot.headers", r#"{"X-Key":"k"}"#)] {
+        assert_ne!(books(&[key]).rules().digest, digest, "{key:?}");
+    }
+    let body = |body| books(&[("twinfeed.snapshot.body", body)]).rules().digest;
+    assert_ne!(body("depth=5"), body("depth=9"));
+}
+
+#[test]
 fn an_archive_and_books_work_with_each_other_feature_or_are_refused() {
     let period = [("twinfeed.backfill.url", "HTTP/?from={from_ms}")];
     let numbers = [("twinfeed.dedup.mode", "sequence"), ("twinfeed.dedup.sequence.field", "/n")];
