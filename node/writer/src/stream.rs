@@ -623,6 +623,7 @@ impl WriterStream {
                 self.reporter.unnumbered(why, pointer, now);
             }
         }
+        self.review_refusals_if_advanced(now);
         self.record_gaps();
     }
 }

@@ -370,6 +370,7 @@ impl Writer {
     /// Applies `action` to one stream, then collects its outputs and updates the writer's bookkeeping.
     pub(crate) fn with(&mut self, id: StreamId, now: Now, action: impl FnOnce(&mut WriterStream, &mut SplitMix64)) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
+        stream.observe_clock(now);
         action(stream, &mut self.random);
         stream.take_notices(now);
         self.outputs.extend(stream.take_local_secondary_output(now));

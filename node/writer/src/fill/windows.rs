@@ -58,6 +58,9 @@ pub(super) struct WindowFetch {
     passes: u32,
     finished_parts: u32,
     previous_part: HashMap<u64, usize>,
+    /// The digests of all items so far. Pages shift and overlap, so an item counts once unless one page has had an item twice.
+    taken: HashSet<u64>,
+    has_repeats: bool,
     divisions: u32,
     /// The fingerprints of the records before the gap and after it, and whether this series has had one of them.
     ends: [(HashSet<u128>, bool); 2],
@@ -75,6 +78,8 @@ impl WindowFetch {
             passes: 0,
             finished_parts: 0,
             previous_part: HashMap::new(),
+            taken: HashSet::new(),
+            has_repeats: false,
             divisions: 0,
             ends: ends.map(|fingerprints| (fingerprints, false)),
             series_bytes: 0,
@@ -110,15 +115,18 @@ impl WindowFetch {
         classifier: &Classifier,
         limits: &mut Limits,
     ) -> Result<(), String> {
-        for message in page.items.iter().filter_map(|item| item.message.as_ref()) {
+        self.answer.absent_pointer = self.answer.absent_pointer.take().or(page.absent_pointer.take());
+        self.answer.excerpt = std::mem::take(&mut page.excerpt);
+        let kept = self.pages.pages.len();
+        let has_next = self.pages.take(page, rules)?;
+        // A page that does not join the one before is not kept, so its records do not end the series.
+        for message in self.pages.pages[kept..].iter().flatten().filter_map(|item| item.message.as_ref()) {
             let fingerprint = classifier.identity.of(FrameKind::Text, message).as_u128();
             self.ends.iter_mut().for_each(|(known, is_seen)| *is_seen |= known.contains(&fingerprint));
             self.series_bytes += message.len();
         }
-        self.answer.absent_pointer = self.answer.absent_pointer.take().or(page.absent_pointer.take());
-        self.answer.excerpt = std::mem::take(&mut page.excerpt);
         let is_joined = self.ends.iter().all(|(_, is_seen)| *is_seen);
-        if self.pages.take(page, rules)? && !is_joined {
+        if has_next && !is_joined {
             return Ok(());
         }
         let count = self.pages.items().count();
@@ -187,8 +195,11 @@ impl WindowFetch {
         let digests = counted(self.pages.items().map(|item| item.digest));
         let mut repeated = std::mem::replace(&mut self.previous_part, digests);
         self.answer.doubt = self.answer.doubt.take().or(self.pages.doubt.take());
+        self.has_repeats |=
+            self.pages.pages.iter().any(|page| counted(page.iter().map(|it| it.digest)).len() < page.len());
         for (page, items) in (0..).zip(std::mem::take(&mut self.pages.pages)) {
             let new = items.into_iter().filter(|item| !take_one(&mut repeated, item.digest));
+            let new = new.filter(|item| self.taken.insert(item.digest) || self.has_repeats);
             for message in new.filter_map(|item| item.message) {
                 let fingerprint = classifier.identity.of(FrameKind::Text, &message).as_u128();
                 self.answer.bytes += message.len();

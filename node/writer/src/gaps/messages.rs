@@ -54,6 +54,9 @@ pub(crate) struct OwnerLedger {
     /// The stream has been complete since this Unix time, and the checkpoint topic has all that is known about earlier times.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unrecorded_since_ms: Option<u64>,
+    /// The end of the last gap, or the start of the owner's present checkpoint, by its clock and Kafka's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unbroken_since_ms: Option<u64>,
 }
 
 pub(crate) fn encode(message: &impl Serialize) -> Bytes {

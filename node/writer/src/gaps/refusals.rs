@@ -56,6 +56,9 @@ impl Connection<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct SymbolLedger {
     symbols: BTreeMap<Symbol, SymbolClaim>,
+    /// The time of the stream's ledger at the last review, or where the former owner's ended. The ledger may have advanced since
+    /// on the word of a connection that lacks a symbol.
+    pub(crate) reviewed_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -83,17 +86,21 @@ impl SymbolLedger {
         through_ms: u64,
         now_ms: u64,
     ) -> BTreeMap<(u64, u64), BTreeSet<Symbol>> {
-        for symbol in connections.iter().flat_map(|connection| connection.refusals.since(through_ms)) {
-            self.symbols.entry(symbol.clone()).or_insert(SymbolClaim { through_ms, open_since_ms: None });
+        let from_ms = self.reviewed_ms.map_or(through_ms, |at_ms| at_ms.min(through_ms));
+        for symbol in connections.iter().flat_map(|connection| connection.refusals.since(from_ms)) {
+            self.symbols.entry(symbol.clone()).or_insert(SymbolClaim { through_ms: from_ms, open_since_ms: None });
         }
         let mut gaps: BTreeMap<(u64, u64), BTreeSet<Symbol>> = BTreeMap::new();
         self.symbols.retain(|symbol, claim| {
-            let is_lacked =
-                connections.iter().any(|it| it.refusals.since(claim.through_ms).any(|lacked| lacked == symbol));
+            let is_lacked_since =
+                |at_ms| connections.iter().any(|it| it.refusals.since(at_ms).any(|lacked| lacked == symbol));
+            let is_lacked = is_lacked_since(claim.through_ms);
+            // The claim is kept until the stream's ledger has passed the refusal, or its gap would be reported again.
+            let is_kept = is_lacked || is_lacked_since(through_ms);
             let continuing = connections.iter().filter(|it| it.begins_ms(symbol) <= claim.through_ms);
             if let Some(alive_ms) = continuing.map(|it| it.alive_ms.unwrap_or(through_ms)).max() {
                 *claim = SymbolClaim { through_ms: claim.through_ms.max(alive_ms), open_since_ms: None };
-                return is_lacked || claim.through_ms < through_ms;
+                return is_kept || claim.through_ms < through_ms;
             }
             let begins_ms = connections.iter().map(|it| it.begins_ms(symbol)).min().unwrap_or(u64::MAX);
             // Once no connection lacks the symbol, the stream's own ledger accounts for the rest.
@@ -104,7 +111,7 @@ impl SymbolLedger {
                 gaps.entry((claim.through_ms, to_ms)).or_default().insert(symbol.clone());
                 claim.through_ms = to_ms;
             }
-            is_lacked
+            is_kept
         });
         gaps
     }

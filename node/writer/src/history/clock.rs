@@ -9,6 +9,8 @@ use crate::io::Now;
 const IGNORED_MS_MAX: u64 = 500;
 /// After a clock has been set, gaps may have times from before for this long.
 const REMEMBERED_MS: u64 = 10 * 60 * 1_000;
+/// A gap ends at most this long after it is reported, when the next subscription has taken effect.
+const FUTURE_MS_MAX: u64 = 5_000;
 
 /// Kafka's clock showed `unix_ms` between these two times of [`Now::us`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,8 +24,10 @@ pub struct KafkaTime {
 pub(crate) struct KafkaClock {
     /// Kafka's time when the monotonic clock began. So a step of this node's clock shows at once.
     origin_ms: Option<i64>,
-    /// The most that this node's clock has recently been ahead and behind, each with when it last was.
-    extremes: [(u64, u64); 2],
+    /// The latest and the earliest origin that this node's clock has recently had, each with when it last had it. They are noted
+    /// before Kafka's time is known, because the clock may be corrected meanwhile.
+    extremes: [Option<(i64, u64)>; 2],
+    observed: Option<Now>,
 }
 
 impl KafkaClock {
@@ -31,7 +35,7 @@ impl KafkaClock {
     pub(crate) fn measured(&mut self, time: KafkaTime, now: Now) {
         let origin = |at_us: u64| time.unix_ms.cast_signed() - (at_us / 1_000).cast_signed();
         let possible = origin(time.answered_us) - 1..=origin(time.sent_us) + 1;
-        let estimate = self.origin_ms.unwrap_or(now.wall_ms().cast_signed() - now.ms().cast_signed());
+        let estimate = self.origin_ms.unwrap_or(own_origin_ms(now));
         let middle = possible.start().midpoint(*possible.end());
         self.origin_ms = Some(if possible.contains(&estimate) { estimate } else { middle });
         self.observe(now);
@@ -39,17 +43,23 @@ impl KafkaClock {
 
     /// Returns how far this node's clock is ahead of Kafka's, once that has been measured.
     pub(crate) fn ahead_ms(&self, now: Now) -> Option<i64> {
-        let ahead_ms = now.wall_ms().cast_signed() - now.ms().cast_signed() - self.origin_ms?;
+        self.difference_ms(own_origin_ms(now))
+    }
+
+    fn difference_ms(&self, origin_ms: i64) -> Option<i64> {
+        let ahead_ms = origin_ms - self.origin_ms?;
         Some(if ahead_ms.unsigned_abs() > IGNORED_MS_MAX { ahead_ms } else { 0 })
     }
 
-    /// Notes the present difference, for [`Self::widen`].
+    /// Notes the present setting of this node's clock, for [`Self::widen`].
     pub(crate) fn observe(&mut self, now: Now) {
-        let ahead_ms = self.ahead_ms(now).unwrap_or(0);
-        for ((extreme_ms, at_ms), by_ms) in self.extremes.iter_mut().zip([ahead_ms, -ahead_ms]) {
-            let by_ms = by_ms.max(0).cast_unsigned();
-            if by_ms >= *extreme_ms || now.ms() >= *at_ms + REMEMBERED_MS {
-                (*extreme_ms, *at_ms) = (by_ms, now.ms());
+        self.observed = Some(now);
+        let origin_ms = own_origin_ms(now);
+        for (extreme, sign) in self.extremes.iter_mut().zip([1, -1]) {
+            if extreme.is_none_or(|(known_ms, at_ms)| {
+                sign * origin_ms >= sign * known_ms || now.ms() >= at_ms + REMEMBERED_MS
+            }) {
+                *extreme = Some((origin_ms, now.ms()));
             }
         }
     }
@@ -61,9 +71,19 @@ impl KafkaClock {
 
     /// Returns the period that contains this one by both clocks.
     pub(crate) fn widen(&self, from_ms: u64, to_ms: u64) -> (u64, u64) {
-        let [(ahead_ms, _), (behind_ms, _)] = self.extremes;
-        (from_ms.saturating_sub(ahead_ms), to_ms.saturating_add(behind_ms))
+        let Some(now) = self.observed else { return (from_ms, to_ms) };
+        let [ahead_ms, behind_ms] =
+            self.extremes.map(|it| it.and_then(|(origin_ms, _)| self.difference_ms(origin_ms)).unwrap_or(0));
+        let present_ms = (-self.ahead_ms(now).unwrap_or(0)).max(0);
+        let latest_ms = now.wall_ms().saturating_add_signed(present_ms) + FUTURE_MS_MAX;
+        let widest_ms = to_ms.saturating_add_signed((-behind_ms).max(0)).min(latest_ms);
+        (from_ms.saturating_add_signed(-ahead_ms.max(0)), widest_ms.max(to_ms.saturating_add_signed(present_ms)))
     }
+}
+
+/// Returns the time that this node's clock gives for the start of the monotonic one.
+fn own_origin_ms(now: Now) -> i64 {
+    now.wall_ms().cast_signed() - now.ms().cast_signed()
 }
 
 #[cfg(test)]

@@ -83,12 +83,17 @@ impl Recorder {
         self.in_flight.is_none() && now_ms >= self.not_before_ms && (now_ms >= self.due_ms || self.gaps.has_changes())
     }
 
+    /// Returns the time before which a successor must call nothing complete on its own account: the end of the last gap. That
+    /// can be later than the stream is complete. It is not known until this node's clock has been compared with Kafka's.
+    pub(crate) fn unbroken_since_ms(&self) -> Option<u64> {
+        let after_gaps_ms = self.excluded.iter().next_back().map_or(0, |period| period.end);
+        self.from_ms.filter(|_| self.is_answered).map(|from_ms| from_ms.max(after_gaps_ms))
+    }
+
     /// Returns since when the stream has been complete without a checkpoint that says so, unless a gap has no record yet.
     pub(crate) fn unrecorded_since_ms(&self) -> Option<u64> {
-        let after_gaps_ms = self.excluded.iter().next_back().map_or(0, |period| period.end);
-        self.from_ms
-            .filter(|_| self.is_answered && !self.gaps.has_changes() && !self.is_writing_gaps)
-            .map(|from_ms| from_ms.max(after_gaps_ms).max(self.recorded_ms))
+        let since_ms = self.unbroken_since_ms().filter(|_| !self.gaps.has_changes() && !self.is_writing_gaps);
+        since_ms.map(|since_ms| since_ms.max(self.recorded_ms))
     }
 
     pub(crate) fn enqueue(&mut self, entry: HistoryEntry) {

@@ -82,6 +82,7 @@ impl StreamOwner {
         standby.ledger_sent = Some((self.merge.complete_through_ms(), standby.mark_wanted_ms, gaps.revision()));
         Some(OwnerLedger {
             complete_through_ms: complete_through_ms.map(|through_ms| gaps.bound(through_ms)),
+            unbroken_since_ms: self.recorder.unbroken_since_ms(),
             unrecorded_since_ms: self.recorder.unrecorded_since_ms(),
             // The standby does not have the messages that filled a gap.
             unwritten: gaps.unwritten().filter(|gap| !gap.filled).collect(),

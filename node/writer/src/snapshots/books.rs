@@ -46,6 +46,8 @@ pub(crate) struct Books {
     pub(crate) breaks: Breaks,
     /// A book has been written, or a gap found, since [`Self::take_progress`].
     has_progress: bool,
+    /// The feed has had updates that this node has not seen, so only time shows that a quiet symbol's book is not from a cache.
+    has_unseen: bool,
     /// By their names in lower case.
     symbols: HashMap<String, Symbol>,
     /// The symbols whose books are wanted, by the time from which they are.
@@ -66,7 +68,8 @@ pub(crate) struct Books {
 /// What is known about the owner's connection.
 #[derive(Debug, Default)]
 struct Connection {
-    is_subscribed: bool,
+    /// When its subscription has certainly taken effect, once the server has read it.
+    effective_ms: Option<u64>,
     alive_ms: Option<u64>,
     last_frame_ms: u64,
 }
@@ -129,6 +132,7 @@ impl Books {
             rules,
             breaks: Breaks::default(),
             has_progress: false,
+            has_unseen: false,
             symbols: HashMap::new(),
             due: BTreeSet::new(),
             holds: BTreeMap::new(),
@@ -187,7 +191,8 @@ impl Books {
     }
 
     /// Begins a new owner's books. It does not know which ones the former owner had still to fetch.
-    pub(crate) fn begin_epoch(&mut self) {
+    pub(crate) fn begin_epoch(&mut self, is_continued: bool) {
+        self.has_unseen |= is_continued;
         self.breaks = Breaks::default();
         self.want_all();
     }
@@ -202,6 +207,7 @@ impl Books {
     /// Makes the books due that a gap concerns. One that was fetched for the break in its numbers is valid already.
     pub(crate) fn gap_found(&mut self, gap: &GapRecord) {
         self.has_progress = true;
+        self.has_unseen = true;
         for key in self.concerned(gap) {
             if gap.cause != GapCause::MissingUpdates {
                 self.breaks.forget(&key);
@@ -227,8 +233,18 @@ impl Books {
     pub(crate) fn note_other(&mut self, message: &[u8], received_ms: u64, now_ms: u64) {
         if let Some(update) = self.rules.update.read(message) {
             let key = update.symbol.to_lowercase();
+            self.symbols.get_mut(&key).into_iter().for_each(|it| it.passed = it.passed.max(Some(update.last)));
             if self.breaks.note(&key, &update, false, received_ms, now_ms) {
                 self.invalidate(&key);
+            }
+        }
+    }
+
+    /// Notes the frames of a node that is not the owner. After a takeover, no book may be older than they are.
+    pub(crate) fn observe(&mut self, frames: &[Frame]) {
+        for update in frames.iter().filter_map(|frame| self.rules.update.read(&frame.payload)) {
+            if let Some(symbol) = self.symbols.get_mut(&update.symbol.to_lowercase()) {
+                symbol.passed = Some(update.last);
             }
         }
     }
@@ -244,7 +260,9 @@ impl Books {
 
     pub(crate) fn mark(&mut self, mark: Mark) {
         match mark {
-            Mark::Subscribed { .. } => self.connection.is_subscribed = true,
+            Mark::Subscribed { at_ms, confirmation } => {
+                self.connection.effective_ms = Some(at_ms + confirmation.allowance_ms())
+            }
             Mark::Alive { at_ms } => self.connection.alive_ms = Some(at_ms),
             _ => {}
         }
@@ -331,8 +349,9 @@ impl Books {
 
     fn begin_hold(&mut self, now_ms: u64) -> Option<u64> {
         // A book that is older than the subscription would lack the updates between them.
-        let is_ready =
-            |symbol: &Symbol| symbol.hold.is_none() && (self.connection.is_subscribed || symbol.read.is_some());
+        let is_subscribed =
+            self.connection.effective_ms.is_some_and(|effective_ms| !self.has_unseen || now_ms >= effective_ms);
+        let is_ready = |symbol: &Symbol| symbol.hold.is_none() && (is_subscribed || symbol.read.is_some());
         let mut due = self.due.iter().take_while(|(due_ms, _)| *due_ms <= now_ms && self.holds.len() < HOLDS_MAX);
         let entry = due.find(|(_, key)| self.symbols.get(key).is_some_and(is_ready))?.clone();
         self.due.remove(&entry);

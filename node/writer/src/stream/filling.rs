@@ -91,8 +91,22 @@ impl WriterStream {
         }
     }
 
-    /// Reports the periods in which no connection had a symbol.
+    /// Reviews the refused symbols if the ledger has advanced, before anything can state its new time.
+    pub(super) fn review_refusals_if_advanced(&mut self, now: Now) {
+        if self.as_owner().is_some_and(|owner| owner.symbols.reviewed_ms != owner.merge.complete_through_ms()) {
+            self.review_refusals(now);
+        }
+    }
+
     fn review_refusals(&mut self, now: Now) {
+        self.report_refusals(now);
+        if let Some(owner) = self.owner() {
+            owner.symbols.reviewed_ms = owner.merge.complete_through_ms();
+        }
+    }
+
+    /// Reports the periods in which no connection had a symbol.
+    fn report_refusals(&mut self, now: Now) {
         let StreamPhase::Owner(owner) = &mut self.phase else { return };
         let other =
             if owner.has_local_secondary() { self.local_secondary.refusals() } else { owner.standby_refusals() };
@@ -117,6 +131,7 @@ impl WriterStream {
         if is_first && start_ms.is_none() {
             return;
         }
+        owner.symbols.reviewed_ms = owner.symbols.reviewed_ms.max(start_ms);
         for ((from_ms, to_ms), symbols) in
             owner.symbols.review(&connections, through_ms.max(start_ms.unwrap_or(0)), now.ms())
         {

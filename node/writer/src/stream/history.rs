@@ -36,6 +36,10 @@ const UNMARKED_START_MS: u64 = 30_000;
 pub(crate) struct HistoryStart {
     /// The stream has been complete since this time, for which no checkpoint says so yet.
     pub(crate) unrecorded_since_ms: Option<u64>,
+    /// The former owner's last gap ended at this time.
+    pub(crate) unbroken_since_ms: Option<u64>,
+    /// The takeover has no gap of its own that would contain the former owner's.
+    pub(crate) is_seamless: bool,
     pub(crate) flagged: Vec<ReportedGap>,
     pub(crate) last_records: Vec<CursorRecord>,
 }
@@ -52,6 +56,8 @@ pub(super) struct HistoryState {
     inherited_flags: Vec<ReportedGap>,
     /// The former owner has said that all its gaps have records.
     is_continued: bool,
+    /// It has not said when its last gap ended, so this epoch's checkpoints vouch only for its own time.
+    has_unknown_gaps: bool,
     /// The checkpoint topic has been created again since the last write.
     is_lost: bool,
     status_ms: u64,
@@ -102,16 +108,26 @@ impl WriterStream {
         let from_ms =
             through_ms.map(|through_ms| start.unrecorded_since_ms.map_or(through_ms, |ms| ms.min(through_ms)));
         owner.recorder = Recorder::new(part, from_ms);
+        if let Some((from_ms, since_ms)) = from_ms.zip(start.unbroken_since_ms) {
+            owner.recorder.exclude(from_ms..since_ms);
+        }
+        let has_unknown_gaps = start.is_seamless && start.unbroken_since_ms.is_none();
+        self.reporter.clock.observe(now);
         self.reporter.gaps.inherit_flagged(&start.flagged);
         let inherited_flags = self.reporter.gaps.open();
         for gap in self.reporter.gaps.unwritten().filter(|gap| !gap.filled) {
             owner.recorder.exclude(gap.record().period());
         }
         let is_continued = start.unrecorded_since_ms.is_some();
-        self.history =
-            HistoryState { inherited_ms: through_ms, inherited_flags, is_continued, ..HistoryState::default() };
+        self.history = HistoryState {
+            inherited_ms: through_ms,
+            inherited_flags,
+            is_continued,
+            has_unknown_gaps,
+            ..HistoryState::default()
+        };
         self.begin_fills(owner.epoch, through_ms.is_none(), now);
-        self.holds.books.iter_mut().for_each(|books| books.begin_epoch());
+        self.holds.books.iter_mut().for_each(|books| books.begin_epoch(through_ms.is_some()));
     }
 
     /// Returns the time before which every message is in the topic or in a reported gap, by this node's clock and Kafka's.
@@ -175,8 +191,14 @@ impl WriterStream {
         }
     }
 
+    /// Notes an owner's clock, before its times are used for a gap.
+    pub(crate) fn observe_clock(&mut self, now: Now) {
+        if self.as_owner().is_some() {
+            self.reporter.clock.observe(now);
+        }
+    }
+
     pub(super) fn tick_history(&mut self, now: Now) {
-        self.reporter.clock.observe(now);
         let through_ms = self.complete_through_ms(now);
         let StreamPhase::Owner(owner) = &mut self.phase else { return };
         if let Some(through_ms) =
@@ -266,8 +288,10 @@ impl WriterStream {
         let recorder = &mut owner.recorder;
         if result.is_ok() && !recorder.is_answered() {
             // The first gaps were reported before the clocks had been compared.
+            let (_, latest_ms) = self.reporter.clock.widen(0, now.wall_ms());
+            let has_unknown_gaps = self.history.has_unknown_gaps;
             recorder.from_ms =
-                recorder.from_ms.map(|from_ms| from_ms.min(self.reporter.clock.widen(0, now.wall_ms()).1));
+                recorder.from_ms.map(|from_ms| if has_unknown_gaps { latest_ms } else { from_ms.min(latest_ms) });
             for (_, gap) in recorder.gaps.iter().filter(|(_, gap)| gap.is_own) {
                 self.reporter.widen_gap(&gap.record);
             }

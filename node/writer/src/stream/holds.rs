@@ -118,8 +118,10 @@ impl WriterStream {
                     refresh.bytes += frames.iter().map(Frame::bytes).sum::<usize>();
                     return refresh.own.append(&mut frames);
                 }
-                if let Some(books) = books.as_mut().filter(|_| is_owner) {
-                    frames = books.take(frames, now.ms());
+                match books {
+                    Some(books) if is_owner => frames = books.take(frames, now.ms()),
+                    Some(books) => books.observe(&frames),
+                    None => {}
                 }
                 self.deliver(
                     Traffic::Fed(ConnectionSlot::Primary, SubscriptionEvent::Frames { subscription, frames }),

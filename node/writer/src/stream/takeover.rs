@@ -151,6 +151,7 @@ impl WriterStream {
 
         let mut owner = StreamOwner::new(epoch, &self.settings, merge, offsets, payload_bytes_max);
         owner.clock = clock;
+        owner.symbols.reviewed_ms = through_ms;
         owner.duplicates_max = duplicates_max;
         owner.order = self.numbers.take();
         if let Some(order) = &mut owner.order {
