@@ -12,8 +12,8 @@ use std::{
 use flate2::{Compress, Compression, FlushCompress};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use twinfeed_node::{
-    feed::{DialOptions, Session, Subscription, inbox},
-    model::{connector::Config, frame::FeedEvent, spec::ConnectorSpec},
+    feed::{DialOptions, Session, Subscription},
+    model::{connector::Config, frame::SubscriptionEvent, spec::ConnectorSpec},
 };
 
 const MESSAGES: usize = 400_000;
@@ -111,8 +111,8 @@ async fn read(case: &Case) -> f64 {
     ];
     let (spec, _) =
         ConnectorSpec::parse("c", &Config::from(keys.map(|(key, value)| (key.into(), value.into())))).unwrap();
-    let (out, mut events) = inbox(&spec.feed);
-    let (session, handle) = Session::new(Subscription::new(spec.feed, false, DialOptions::default()), out);
+    let subscription = Subscription::new(spec.feed, false, DialOptions::default());
+    let (session, handle, mut events) = Session::subscribe(subscription, tokio::time::Instant::now());
     let wire = Arc::clone(&case.wire);
     let began_ns = thread_cpu_ns();
     let mut messages = 0;
@@ -120,8 +120,8 @@ async fn read(case: &Case) -> f64 {
     let counting = async {
         while messages < MESSAGES {
             match events.recv().await.unwrap() {
-                FeedEvent::Frames { frames, .. } => messages += frames.len(),
-                FeedEvent::Opened { .. } => {}
+                SubscriptionEvent::Frames { frames, .. } => messages += frames.len(),
+                SubscriptionEvent::Opened { .. } | SubscriptionEvent::Marked { .. } => {}
                 other => panic!("{}: {other:?}", case.name),
             }
         }

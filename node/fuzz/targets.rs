@@ -17,9 +17,12 @@ use twinfeed_dedup::{Fields, FrameKind, MessageIdentity, Predecessor, SequenceFi
 use twinfeed_node::{
     config,
     control::State,
-    feed::{Session, inbox},
+    feed::Session,
     kafka::record::Stamp,
-    model::{command::Proposal, connector::Config, frame::FeedEvent, spec::ConnectorSpec, version::SUPPORTED_VERSIONS},
+    model::{
+        command::Proposal, connector::Config, frame::SubscriptionEvent, spec::ConnectorSpec,
+        version::SUPPORTED_VERSIONS,
+    },
     raft, relay,
 };
 use twinfeed_transform::{Chain, Message};
@@ -156,9 +159,8 @@ fn websocket(bytes: &[u8]) {
     RUNTIME.with_borrow_mut(|(runtime, listener)| {
         let url = format!("ws://{}/", listener.local_addr().expect("an address"));
         let subscription = subscription(&url, &ONE_ATTEMPT);
-        let (out, mut events) = inbox(&subscription.spec);
         // Dropping the handle would stop the session.
-        let (session, _handle) = Session::new(subscription, out);
+        let (session, _handle, mut events) = Session::subscribe(subscription, tokio::time::Instant::now());
         let serve = async {
             let (mut tcp, _) = listener.accept().await.expect("a connection");
             if bytes.starts_with(b"HTTP/") {
@@ -173,7 +175,7 @@ fn websocket(bytes: &[u8]) {
         };
         let listen = async {
             while let Some(event) = events.recv().await {
-                if let FeedEvent::GaveUp { reason } = event {
+                if let SubscriptionEvent::GaveUp { reason } = event {
                     assert!(!reason.is_empty());
                 }
             }

@@ -1,4 +1,4 @@
-//! Released names of public items that have since been renamed. Nothing in this workspace uses them.
+//! Released public items that have since been renamed or replaced. The daemon uses none of them.
 //!
 //! A type alias cannot stand for a trait, a function, a constructor or an imported variant, so such items are re-exported.
 
@@ -26,7 +26,107 @@ pub(crate) mod node {
     pub use crate::node::print_error as complain;
 }
 
+#[allow(deprecated, reason = "the released items refer to each other")]
 pub(crate) mod pipeline {
+    use std::{ops::Deref, sync::Arc};
+
+    use tokio::sync::watch;
+    use twinfeed_kafka::kafka;
+    use twinfeed_model::{
+        calendar::TopicCalendar,
+        ids::Epoch,
+        report::WriterReport,
+        spec::{FeedOptions, RecordPolicy},
+    };
+
+    use crate::pipeline::{Role, StreamDefinition, WriterHandle, WriterOptions, start_writer};
+
+    /// Options of one stream.
+    #[deprecated(note = "the daemon no longer uses it; it keeps working")]
+    pub struct StreamOptions {
+        /// Settings for the pure writer.
+        pub settings: twinfeed_writer::StreamSettings,
+        pub feed: twinfeed_websocket::Subscription,
+        pub target: kafka::Target,
+        /// Set if the stream's topic names are time-based.
+        pub calendar: Option<Arc<TopicCalendar>>,
+        pub creation: kafka::TopicCreation,
+        /// Transforms and converters that turn messages into records. `None`: messages are written unchanged.
+        pub recipe: Option<Arc<kafka::ConversionConfig>>,
+        /// Channel on which the stream's status is published.
+        pub report: watch::Sender<Arc<WriterReport>>,
+    }
+
+    /// The options of a stream and the policy for its records.
+    #[deprecated(note = "the daemon no longer uses it; it keeps working")]
+    #[non_exhaustive]
+    pub struct StreamSetup {
+        pub options: StreamOptions,
+        pub policy: RecordPolicy,
+        pub feed_options: Arc<FeedOptions>,
+        /// Where its records are, if it has an archive.
+        pub location: Option<Arc<kafka::StreamLocation>>,
+        /// The epoch in which the stream starts for the first time, if this node knows it.
+        pub first_epoch: Option<Epoch>,
+    }
+
+    impl From<StreamOptions> for StreamSetup {
+        fn from(options: StreamOptions) -> Self {
+            let policy = RecordPolicy::default();
+            Self { options, policy, feed_options: Arc::default(), location: None, first_epoch: None }
+        }
+    }
+
+    impl Deref for StreamSetup {
+        type Target = StreamOptions;
+
+        fn deref(&self) -> &StreamOptions {
+            &self.options
+        }
+    }
+
+    impl<T: Into<StreamSetup>> From<T> for StreamDefinition {
+        fn from(setup: T) -> Self {
+            let StreamSetup { options, policy, feed_options, location, first_epoch } = setup.into();
+            let StreamOptions { settings, feed, target, calendar, creation, recipe, report } = options;
+            let settings = settings.into();
+            Self {
+                settings,
+                feed,
+                feed_options,
+                target,
+                calendar,
+                creation,
+                recipe,
+                policy,
+                location,
+                first_epoch,
+                report,
+            }
+            .with_rules()
+        }
+    }
+
+    /// Creates a writer with a role and its first streams. The returned future runs it and belongs in a supervised job.
+    #[deprecated(note = "the daemon no longer uses it; it keeps working")]
+    pub fn start(
+        options: WriterOptions,
+        role: Role,
+        streams: Vec<StreamOptions>,
+    ) -> (WriterHandle, impl Future<Output = ()> + Send) {
+        start_writer(options, role, streams.into_iter().map(Into::into).collect())
+    }
+
+    /// Like [`start`], with a policy for the records of each stream.
+    #[deprecated(note = "the daemon no longer uses it; it keeps working")]
+    pub fn start_with_policies(
+        options: WriterOptions,
+        role: Role,
+        streams: Vec<StreamSetup>,
+    ) -> (WriterHandle, impl Future<Output = ()> + Send) {
+        start_writer(options, role, streams.into_iter().map(Into::into).collect())
+    }
+
     #[deprecated(note = "renamed to `WriterOptions`")]
     pub type Options = crate::pipeline::WriterOptions;
     #[deprecated(note = "renamed to `EventSink`")]

@@ -16,7 +16,7 @@ use std::{
 use tokio::sync::broadcast::{self, error::RecvError};
 use twinfeed_model::frame::Frame;
 
-pub(crate) use self::backfills::{BackfillCounts, BackfillRequest, Backfills};
+pub(crate) use self::backfills::{BackfillReply, BackfillRequest, Backfills};
 pub use crate::deprecated::taps::*;
 
 /// Number of reads that a tap may lag behind. Each holds at most one batch from a connection.

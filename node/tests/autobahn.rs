@@ -5,6 +5,7 @@
 //!
 //! Autobahn needs Python 2.7. `TWINFEED_PYTHON2` names the interpreter; without one the test is reported as ignored.
 
+#![allow(deprecated, reason = "the kit runs sessions through the released interface")]
 #![allow(clippy::disallowed_methods, reason = "tests spawn the session under test themselves")]
 
 #[path = "../websocket/tests/feed/kit.rs"]

@@ -1,6 +1,7 @@
 //! All kinds of malicious servers at once, repeatedly, beside a well-behaved feed in the same process. Each is
 //! disconnected with a reason that names its misbehaviour, memory stays flat, and the good feed is unaffected.
 
+#![allow(deprecated, reason = "the kit runs sessions through the released interface")]
 #![allow(clippy::disallowed_methods, reason = "tests spawn their own servers")]
 
 #[path = "../websocket/tests/feed/kit.rs"]

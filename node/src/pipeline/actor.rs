@@ -4,11 +4,10 @@
 //! busy relay this node's own subscriptions. Work that the writer has cancelled is dropped with its future, so its
 //! result can no longer arrive.
 
-mod archives;
-mod books;
 mod commands;
+mod fetching;
+mod history;
 mod ledger;
-mod snapshots;
 mod splitting;
 mod traffic;
 
@@ -19,45 +18,42 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::{
-    FutureExt, StreamExt,
-    future::BoxFuture,
-    stream::{BoxStream, FuturesUnordered},
-};
+use futures_util::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tokio::{
     sync::{mpsc, oneshot},
     time::MissedTickBehavior,
 };
-use tokio_stream::StreamMap;
 use tokio_util::sync::CancellationToken;
 use twinfeed_cluster::relay_session::SessionOffer;
 use twinfeed_kafka::kafka::{self, FencedProducer};
-use twinfeed_model::{event::Event, frame::Frame, ids::StreamId};
+use twinfeed_model::ids::StreamId;
 use twinfeed_runtime::{
-    clock::{next_multiple, wall_ms, wall_ns},
+    clock::{next_multiple, wall_ns},
     faults::{self, Point},
 };
 use twinfeed_telemetry::traces::Span;
 use twinfeed_writer::{
-    AssignedRole, BackfillRange, CommittedBatch, Fact, InitPlan, Input, KafkaNotice, LookupPlan, Now, Output,
-    TickSnapshot, TopicLookups, Writer,
+    AssignedRole, CommittedBatch, InitPlan, KafkaNotice, LookupPlan, Now, StreamBatch, TickSnapshot, TopicLookups,
+    Writer, WriterInput, WriterOutput,
 };
 
 use super::{
-    connections::{ConnectionSlot, FeedConnections},
+    connections::FeedConnections,
     failure,
     handle::{ClusterVersion, WriterCommand},
     members::StreamTable,
-    options::{StreamSetup, WriterOptions},
+    options::{StreamDefinition, WriterOptions},
     pace::Pace,
     pending::{Alarm, Pending, poll},
     producer_init,
     relay_end::{RelayEnd, RelayEvent, receive, send_pending},
+    requests::StreamRequests,
     scheduler::TrafficScheduler,
     spills::WriterSpills,
     tails::{self, LookupResult, SharedTailReader},
     warm_up::WarmUp,
 };
+use crate::taps::{BackfillReply, BackfillRequest};
 
 /// Interval of the tick that updates reports, flushes quiet streams and checks limits.
 const TICK_INTERVAL: Duration = Duration::from_millis(50);
@@ -68,14 +64,16 @@ const TAIL_READER_IDLE_MAX: Duration = Duration::from_secs(10);
 const LOOKUPS_MAX: usize = 2;
 /// Timeout for a stopping owner to commit its pending messages.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
+/// Timeout for its last checkpoints after that. Without them, the headers still say how far each stream is complete.
+const LAST_CHECKPOINTS_MAX: Duration = Duration::from_secs(1);
+/// The number of operators' fills that may wait for the actor.
+const BACKFILLS_MAX: usize = 64;
 
 /// The instant from which the times of streams and marks count. All writers share it, because streams move between them.
 static CLOCK_ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// A topic lookup in progress. Yields the reader that it used and the result.
 type PendingTopicLookup = BoxFuture<'static, (Option<SharedTailReader>, LookupResult)>;
-/// The result of a backfill request for a stream's missing messages.
-type BackfillResult = Result<Vec<Frame>, String>;
 type WriteResult = (FencedProducer, Result<kafka::Committed, kafka::WriteError>);
 
 pub(super) struct WriterActor {
@@ -86,9 +84,10 @@ pub(super) struct WriterActor {
     connections: FeedConnections,
     scheduler: TrafficScheduler,
     spills: WriterSpills,
-    snapshots: snapshots::SnapshotFetches,
-    books: books::BookStreams,
-    archives: archives::ArchiveJobs,
+    requests: StreamRequests,
+    backfills: (mpsc::Sender<BackfillRequest>, mpsc::Receiver<BackfillRequest>),
+    /// The operators who wait for a fill, by its stream and its id.
+    backfill_replies: BTreeMap<(StreamId, u64), BackfillReply>,
     commands: mpsc::Receiver<WriterCommand>,
     offers: mpsc::Receiver<SessionOffer>,
     cancel: CancellationToken,
@@ -109,7 +108,6 @@ pub(super) struct WriterActor {
     producer_init: Pending<Result<producer_init::ReadyProducer, producer_init::TakeoverError>>,
     lookups: FuturesUnordered<PendingTopicLookup>,
     lookup_queue: Vec<LookupPlan>,
-    backfilling: StreamMap<StreamId, BoxStream<'static, BackfillResult>>,
     /// Held streams whose last write is not settled yet, and whom to notify when it is.
     settling: BTreeMap<StreamId, oneshot::Sender<()>>,
     writing: Pending<WriteResult>,
@@ -125,14 +123,14 @@ impl WriterActor {
         cancel: CancellationToken,
     ) -> Self {
         Self {
-            writer: Writer::new([], rand::random()).with_marks(),
+            writer: Writer::with_streams([], rand::random()).with_marks(),
             stream_table: StreamTable::new(role),
             connections: FeedConnections::new(options.spawner.clone()),
             scheduler: TrafficScheduler::default(),
             spills: WriterSpills::new(options.spills.clone()),
-            snapshots: snapshots::SnapshotFetches::default(),
-            books: books::BookStreams::default(),
-            archives: archives::ArchiveJobs::new(),
+            requests: StreamRequests::default(),
+            backfills: mpsc::channel(BACKFILLS_MAX),
+            backfill_replies: BTreeMap::new(),
             options,
             cluster_version: ClusterVersion::default(),
             commands,
@@ -150,14 +148,13 @@ impl WriterActor {
             producer_init: None,
             lookups: FuturesUnordered::new(),
             lookup_queue: Vec::new(),
-            backfilling: StreamMap::new(),
             settling: BTreeMap::new(),
             writing: None,
             kafka_probe: None,
         }
     }
 
-    pub(super) async fn run(mut self, streams: Vec<StreamSetup>) {
+    pub(super) async fn run(mut self, streams: Vec<StreamDefinition>) {
         streams.into_iter().for_each(|stream| self.join(stream));
         // The role comes last, so that one producer initialisation covers all initial streams.
         self.handle_command(WriterCommand::Assume(self.stream_table.role));
@@ -178,20 +175,19 @@ impl WriterActor {
                 Some((tails, found)) = self.lookups.next() => {
                     self.tails = tails.map(|tails| (tails, Instant::now()));
                     self.stream_table.looked_up(&found.lookups);
-                    self.learn_all(found.facts);
-                    self.step(Input::Found(found.lookups));
+                    self.pass_evidence(found.evidence);
+                    self.step(WriterInput::Found(found.lookups));
                     self.note(found.notices);
                     self.start_lookup();
                 }
-                Some((stream, found)) = self.backfilling.next() => self.step(Input::Backfilled { stream, found }),
                 (producer, result) = poll(&mut self.writing) => self.written(producer, result),
                 Some(spill_result) = self.spills.next() => self.step(spill_result),
-                reached = poll(&mut self.kafka_probe) => self.step(Input::KafkaAnswered(reached)),
+                reached = poll(&mut self.kafka_probe) => self.step(WriterInput::KafkaAnswered(reached)),
                 () = self.warm_up.wait_for_turn() => self.warm_up.connect(&self.options, self.stream_table.targets()),
-                () = flush_alarm.at(flush_at) => self.step(Input::Cut),
+                () = flush_alarm.at(flush_at) => self.step(WriterInput::Cut),
                 _ = ticks.tick() => self.tick(),
-                event = self.snapshots.next() => self.snapshot_event(event),
-                Some(result) = self.books.requests.next() => self.book_fetched(result),
+                Some(result) = self.requests.next() => self.step(result),
+                Some(request) = self.backfills.1.recv() => self.begin_backfill(request),
                 () = relay_alarm.at(self.relay_send_at) => {}
                 traffic = self.scheduler.next(&mut self.connections, &mut self.relay) => self.handle_ready_traffic(traffic),
                 relayed = receive(&mut self.second_standby) => {
@@ -202,8 +198,7 @@ impl WriterActor {
             self.report_settled();
             self.send_to_peers();
         }
-        self.release_withheld();
-        self.archives.clear();
+        self.backfills.1.close();
         // Close handshakes take as long as the feed servers need; the batch in flight must not wait for them.
         let connections = std::mem::replace(&mut self.connections, FeedConnections::new(self.options.spawner.clone()));
         tokio::join!(connections.stop(), self.drain());
@@ -227,38 +222,13 @@ impl WriterActor {
         self.writer.flush_at_us().map(|at_us| *CLOCK_ORIGIN + Duration::from_micros(at_us))
     }
 
-    fn step(&mut self, input: Input) {
-        let outputs = self.writer.step(input, self.now());
-        outputs.into_iter().for_each(|output| self.execute(output));
-    }
-
-    fn learn(&mut self, fact: Fact) {
-        let outputs = self.writer.learn(fact, self.now());
+    fn step(&mut self, input: WriterInput) {
+        let outputs = self.writer.handle(input, self.now());
         outputs.into_iter().for_each(|output| self.execute(output));
     }
 
     fn note(&mut self, notices: Vec<KafkaNotice>) {
-        notices.into_iter().for_each(|notice| self.step(Input::KafkaNotice(notice)));
-    }
-
-    /// Reports an event of a stream that the writer does not know about.
-    fn emit(&self, stream: StreamId, kind: &str, message: String, attributes: &[(&str, String)]) {
-        let Some((setup, report)) = self.stream_table.setup(stream).zip(self.writer.report(stream)) else { return };
-        (self.options.emit)(Event {
-            at_ms: wall_ms(),
-            kind: kind.to_owned(),
-            node: setup.settings.node.clone(),
-            connector: setup.settings.connector.clone(),
-            epoch: report.epoch.0,
-            message,
-            attributes: attributes.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
-        });
-    }
-
-    /// Passes on all traffic that waits for a snapshot, before the state of a stream changes.
-    fn release_withheld(&mut self) {
-        self.cancel_snapshot_fetch();
-        self.release_books();
+        notices.into_iter().for_each(|notice| self.step(WriterInput::KafkaNotice(notice)));
     }
 
     // --- topics ----------------------------------------------------------------------------------------------------
@@ -268,7 +238,7 @@ impl WriterActor {
         while self.writing.is_none()
             && let Some((stream, topic)) = self.stream_table.next_retargeted()
         {
-            self.step(Input::Retarget { stream, topic });
+            self.step(WriterInput::Retarget { stream, topic });
             self.update_warm_targets();
         }
     }
@@ -282,42 +252,31 @@ impl WriterActor {
 
     // --- outputs of the writer -------------------------------------------------------------------------------------
 
-    fn execute(&mut self, output: Output) {
+    fn execute(&mut self, output: WriterOutput) {
         match output {
-            Output::Open(plan) => self.open(plan),
-            Output::Find(plans) => {
+            WriterOutput::Open(plan) => self.open(plan),
+            WriterOutput::Find(plans) => {
                 self.lookup_queue.extend(plans);
                 self.start_lookup();
             }
-            Output::Left(stream) => {
+            WriterOutput::Left(stream) => {
                 self.connections.disconnect(stream);
                 self.spills.left(stream);
-                self.archives.remove(&stream);
-                self.books.streams.remove(&stream);
+                self.requests.left(stream);
+                self.options.taps.backfills().left(stream, &self.backfills.0);
+                self.backfill_replies.retain(|(of, _), _| *of != stream);
                 if let Some((next, since_ms)) = self.stream_table.left(stream) {
                     self.join(next);
                     if let Some(since_ms) = since_ms {
-                        self.step(Input::Resumes { stream, since_ms });
+                        self.step(WriterInput::Resumes { stream, since_ms });
                     }
                 }
                 self.update_warm_targets();
                 self.adjust_pace();
             }
-            Output::WarmUp => self.warm_up = WarmUp::begin(&self.options),
-            Output::Write(batches) => {
-                let batches = self.stream_table.batches(batches);
-                let ledgers = self.ledgers(&batches);
-                if let Some(mut producer) = self.producer.take() {
-                    let parts = batches.iter().map(|batch| (batch.target.topic.as_str(), batch.records.len()));
-                    let span = Span::batch(&self.options.id, parts);
-                    self.writing = Some(Box::pin(async move {
-                        let result = producer.write_with_ledgers(batches, ledgers).await;
-                        span.end(result.is_err().then_some("kafka"));
-                        (producer, result)
-                    }));
-                }
-            }
-            Output::Close => {
+            WriterOutput::WarmUp => self.warm_up = WarmUp::begin(&self.options),
+            WriterOutput::Write(batches) => self.write(batches),
+            WriterOutput::Close => {
                 self.producer_init = None;
                 self.writing = None;
                 self.tails = None;
@@ -327,21 +286,28 @@ impl WriterActor {
                     producer.close();
                 }
             }
-            Output::EndRelay => {
+            WriterOutput::EndRelay => {
                 self.relay = None;
                 self.second_standby = None;
-                self.snapshots.forget_relayed();
             }
-            Output::Reconnect { stream, reason } => self.connections.reconnect(stream, &reason),
-            Output::ConnectStandIn(stream) => self.connect(stream, ConnectionSlot::LocalSecondary),
-            Output::Block { stream, is_blocked } => self.connections.block(stream, is_blocked),
-            Output::DisconnectStandIn(stream) => self.connections.disconnect_local_secondary(stream),
-            Output::StayAway { stream, for_ms } => {
+            WriterOutput::Reconnect { stream, reason } => self.connections.reconnect(stream, &reason),
+            WriterOutput::Connect { stream, slot } => self.connect(stream, slot),
+            WriterOutput::Block { stream, is_blocked } => self.connections.block(stream, is_blocked),
+            WriterOutput::Disconnect { stream, slot } => self.connections.disconnect_slot(stream, slot),
+            WriterOutput::Ping { stream, subscription } => self.connections.request_ping(stream, subscription),
+            WriterOutput::StayAway { stream, for_ms } => {
                 self.connections.suspend_reconnects(stream, Duration::from_millis(for_ms))
             }
-            Output::Backfill { stream, numbers } => self.start_backfill(stream, numbers),
-            Output::Spill { stream, order } => self.spills.submit(stream, order),
-            Output::AskKafka => {
+            WriterOutput::FetchBook { stream, hold, symbol } => self.fetch_book(stream, hold, symbol),
+            WriterOutput::AskArchive { stream, ticket, request, after_us } => {
+                self.ask_archive(stream, ticket, request, Duration::from_micros(after_us));
+            }
+            WriterOutput::Scan { stream, ticket, scan } => self.scan(stream, ticket, scan),
+            WriterOutput::FillEnded { stream, request, result } => self.backfill_ended(stream, request, result),
+            WriterOutput::Record { stream, epoch, entries } => self.record(stream, epoch, entries),
+            WriterOutput::Recall { stream, plan } => self.recall(stream, plan),
+            WriterOutput::Spill { stream, order } => self.spills.submit(stream, order),
+            WriterOutput::AskKafka => {
                 let tails = self.warm_up.clients.as_ref().map(|clients| clients.tails.clone());
                 self.kafka_probe = Some(Box::pin(async move {
                     match tails {
@@ -350,25 +316,22 @@ impl WriterActor {
                     }
                 }));
             }
-            Output::Event(event) => (self.options.emit)(event),
+            WriterOutput::Event(event) => (self.options.emit)(event),
         }
     }
 
-    /// Requests a hole in the sequence numbers at once. If that fails, the stream's archive job tries again.
-    fn start_backfill(&mut self, stream: StreamId, numbers: BackfillRange) {
-        let feed = self.stream_table.feed(stream).map(|(_, feed)| feed.clone());
-        let archive = self.archives.get(&stream).map(|job| job.archive.clone());
-        let request = async move {
-            match (archive, feed) {
-                (Some(archive), _) => {
-                    let query = twinfeed_websocket::ArchiveQuery::numbers(&numbers);
-                    archive.fetch(&query, 1, archive.spec().bytes_max).await.map_err(|error| error.reason)
-                }
-                (None, Some(feed)) => twinfeed_websocket::backfill(&feed, &numbers).await,
-                (None, None) => Ok(Vec::new()),
-            }
-        };
-        self.backfilling.insert(stream, request.into_stream().boxed());
+    fn write(&mut self, batches: Vec<StreamBatch>) {
+        let ledgers = self.ledgers(&batches);
+        let batches: Vec<_> = batches.into_iter().filter_map(|batch| self.stream_table.batch(batch.records)).collect();
+        if let Some(mut producer) = self.producer.take() {
+            let parts = batches.iter().map(|batch| (batch.target.topic.as_str(), batch.records.len()));
+            let span = Span::batch(&self.options.id, parts);
+            self.writing = Some(Box::pin(async move {
+                let result = producer.write_with_ledgers(batches, ledgers).await;
+                span.end(result.is_err().then_some("kafka"));
+                (producer, result)
+            }));
+        }
     }
 
     /// Starts one topic lookup for all streams that are waiting for one.
@@ -418,11 +381,11 @@ impl WriterActor {
             self.producer = Some(opened.producer);
             self.tails = Some((opened.tails, Instant::now()));
             self.stream_table.looked_up(&opened.lookups);
-            self.learn_all(opened.facts);
+            self.pass_evidence(opened.evidence);
             notices = opened.notices;
             opened.lookups
         });
-        self.step(Input::Opened(result));
+        self.step(WriterInput::Opened(result));
         self.note(notices);
         self.stage_changed();
     }
@@ -437,6 +400,7 @@ impl WriterActor {
     fn written(&mut self, mut producer: FencedProducer, result: Result<kafka::Committed, kafka::WriteError>) {
         let is_undone = producer.is_usable();
         self.note(producer.take_notices());
+        let flagged = producer.take_flagged();
         self.producer = Some(producer);
         if let Ok(committed) = &result {
             self.ledgers_committed(committed);
@@ -454,28 +418,30 @@ impl WriterActor {
             }
         });
         let written: Vec<StreamId> = result.iter().flat_map(|batch| &batch.next_offsets).map(|(id, _)| *id).collect();
-        self.step(Input::Written(result));
+        self.step(WriterInput::Written(result));
+        for (stream, entries, partition, offset) in flagged {
+            self.step(WriterInput::Flagged { stream: StreamId(stream), entries, partition, offset });
+        }
         self.relay_by(self.pace.acks_at(Instant::now()));
         written.into_iter().for_each(|id| self.stream_table.announce_commits(id, &mut self.writer));
     }
 
     /// Accepts a relay session. One for another epoch or role is dropped, which ends it.
     fn handle_offer(&mut self, offer: SessionOffer) {
-        self.release_withheld();
         match offer {
             SessionOffer::Standby { session, epoch, is_reserve: true, .. } => {
                 if self.writer.accepts_standby(epoch) {
                     self.second_standby = Some(RelayEnd::with_second_standby(session));
-                    self.step(Input::ReserveConnected);
+                    self.step(WriterInput::ReserveConnected);
                 }
             }
             SessionOffer::Standby { session, epoch, node, .. } if self.writer.accepts_standby(epoch) => {
                 self.relay = Some(RelayEnd::with_standby(session));
-                self.step(Input::StandbyConnected { node });
+                self.step(WriterInput::StandbyConnected { node });
             }
             SessionOffer::Owner { session, epoch, in_reserve } if self.writer.accepts_owner(epoch) => {
                 self.relay = Some(RelayEnd::with_owner(session));
-                self.step(Input::OwnerConnected { in_reserve });
+                self.step(WriterInput::OwnerConnected { in_reserve });
             }
             early @ SessionOffer::Standby { epoch, .. } if self.writer.expects_standby(epoch) => {
                 self.early_offer = Some(early)
@@ -498,43 +464,35 @@ impl WriterActor {
         // An owner's request for a frame must not wait for as long as its acks may.
         self.relay_send_at.take_if(|_| matches!(self.relay, Some(RelayEnd::Standby(_))));
         for stream in self.stream_table.overdue(Instant::now()) {
-            self.step(Input::Leave { stream, at_once: true });
+            self.step(WriterInput::Leave { stream, at_once: true });
         }
         self.tails.take_if(|(_, used)| used.elapsed() >= TAIL_READER_IDLE_MAX);
         let due = self.stream_table.due();
-        let connections = due
-            .iter()
-            .filter_map(|id| Some((*id, self.snapshots.with_withheld(*id, self.connections.snapshot(*id)?))))
-            .collect();
+        let connections = due.iter().filter_map(|id| Some((*id, self.connections.snapshot(*id)?))).collect();
         let kafka_connected = self.warm_up.check();
-        self.step(Input::Look(TickSnapshot { kafka_connected, lines: connections }));
-        for (stream, subscription) in self.writer.take_ping_requests() {
-            self.connections.request_ping(stream, subscription);
-        }
+        self.step(WriterInput::Look(TickSnapshot { kafka_connected, lines: connections }));
         for id in due {
             self.announce_if_idle(id);
-            self.tick_archive(id);
             self.stream_table.publish_checked(id, &self.writer);
             self.stream_table.announce_commits(id, &mut self.writer);
         }
-        self.tick_snapshots();
-        self.tick_books();
     }
 
     /// Commits a stopping owner's pending messages. Not needed for safety: a standby holds the same frames.
     async fn drain(mut self) {
-        self.step(Input::Drain);
+        self.step(WriterInput::Drain);
         let deadline = Instant::now() + DRAIN_MAX;
         let mut flush_alarm = Alarm::new();
         while !self.writer.is_drained() {
             let flush_at = self.flush_at();
             tokio::select! {
                 (producer, result) = poll(&mut self.writing) => self.written(producer, result),
-                () = flush_alarm.at(flush_at) => self.step(Input::Cut),
+                () = flush_alarm.at(flush_at) => self.step(WriterInput::Cut),
                 () = tokio::time::sleep_until(deadline.into()) => break,
             }
             self.retarget();
         }
-        self.execute(Output::Close);
+        self.execute(WriterOutput::Close);
+        let _ = tokio::time::timeout(LAST_CHECKPOINTS_MAX, self.requests.finish_records()).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The feed connections of a writer's streams: one per stream, plus a local secondary where the writer requests it.
+//! The feed connections of a writer's streams: one per stream, plus those that the writer requests.
 //! Each has its own bounded inbox and they are polled in turn, so a faster feed only fills its own inbox.
 
 use std::{
@@ -14,27 +14,19 @@ use futures_util::{
     stream::{self, BoxStream, SelectAll},
 };
 use tokio::sync::watch;
-use twinfeed_model::{frame::FeedEvent, ids::StreamId, report::SubscriptionReport};
+use twinfeed_model::{frame::SubscriptionEvent, ids::StreamId, report::SubscriptionReport};
 use twinfeed_runtime::{
     queue,
     supervise::{JobHandle, JobKind, Spawner},
 };
-use twinfeed_websocket::SessionEvent;
-use twinfeed_writer::ConnectionSnapshot;
-
-/// Identifies one of a stream's two connections on this node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum ConnectionSlot {
-    Primary,
-    LocalSecondary,
-}
+use twinfeed_writer::{ConnectionSlot, ConnectionSnapshot};
 
 /// An event and the connection that it came from.
 struct ConnectionEvent {
     id: (StreamId, ConnectionSlot),
     /// The connection's [`FeedConnection::number`].
     number: u64,
-    event: SessionEvent,
+    event: SubscriptionEvent,
 }
 
 /// The events of one connection.
@@ -109,7 +101,7 @@ impl FeedConnections {
         let number = self.opened;
         let read_period = context.read_period.clone();
         read_period.set(self.read_period);
-        let (session, handle, inbox) = twinfeed_websocket::Session::with_marks(subscription, origin.into());
+        let (session, handle, inbox) = twinfeed_websocket::Session::subscribe(subscription, origin.into());
         let gauge = inbox.gauge();
         let session = self.spawner.spawn(JobKind::FeedSession, format!("feed of {connector}"), |_| async move {
             session.with_context(context).run().await;
@@ -171,8 +163,7 @@ impl FeedConnections {
     }
 
     pub(super) fn disconnect(&mut self, stream: StreamId) {
-        self.connections.remove(&(stream, ConnectionSlot::Primary));
-        self.disconnect_local_secondary(stream);
+        self.connections.extract_if(slots(stream), |_, _| true).for_each(drop);
         self.block(stream, false);
     }
 
@@ -184,8 +175,8 @@ impl FeedConnections {
         }
     }
 
-    pub(super) fn disconnect_local_secondary(&mut self, stream: StreamId) {
-        self.connections.remove(&(stream, ConnectionSlot::LocalSecondary));
+    pub(super) fn disconnect_slot(&mut self, stream: StreamId, slot: ConnectionSlot) {
+        self.connections.remove(&(stream, slot));
     }
 
     pub(super) fn reconnect(&self, stream: StreamId, reason: &str) {
@@ -209,20 +200,15 @@ impl FeedConnections {
         }
     }
 
-    /// Asks each of a stream's connections for a ping.
-    pub(super) fn request_pings(&self, stream: StreamId) {
-        self.connections.range(slots(stream)).for_each(|(_, connection)| connection.handle.request_ping());
-    }
-
     /// Returns the next event of any stream, or `None` while there is no connection. Cancel safe.
-    pub(super) async fn next(&mut self) -> Option<((StreamId, ConnectionSlot), SessionEvent)> {
+    pub(super) async fn next(&mut self) -> Option<((StreamId, ConnectionSlot), SubscriptionEvent)> {
         loop {
             let ConnectionEvent { id, number, event } = self.events.next().await?;
             let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.number == number)
             else {
                 continue;
             };
-            if let SessionEvent::Feed(FeedEvent::Opened { subscription, .. }) = event {
+            if let SubscriptionEvent::Opened { subscription, .. } = event {
                 connection.subscription = Some(subscription);
             }
             return Some((id, event));
@@ -250,5 +236,5 @@ impl FeedConnections {
 
 /// Returns the ids of a stream's connections.
 fn slots(stream: StreamId) -> RangeInclusive<(StreamId, ConnectionSlot)> {
-    (stream, ConnectionSlot::Primary)..=(stream, ConnectionSlot::LocalSecondary)
+    (stream, ConnectionSlot::Primary)..=(stream, ConnectionSlot::Snapshots)
 }

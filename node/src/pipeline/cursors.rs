@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use tokio::sync::watch;
-use twinfeed_kafka::kafka;
+use twinfeed_kafka::{checkpoints, kafka};
 use twinfeed_model::calendar::TopicCalendar;
 use twinfeed_runtime::clock::wall_ms;
 use twinfeed_websocket::CursorReader;
@@ -25,16 +25,24 @@ pub(super) struct StreamTopics {
     pub(super) calendar: Option<Arc<TopicCalendar>>,
 }
 
+/// `has_checkpoint` says that a checkpoint may have the cursors of records that retention has removed.
 pub(super) fn reader(
     kafka: watch::Receiver<kafka::Options>,
     topics: watch::Receiver<StreamTopics>,
     rewinds: bool,
+    has_checkpoint: bool,
 ) -> CursorReader {
     Arc::new(move || {
         let kafka = kafka.borrow().clone();
         let topics = topics.borrow().clone();
         async move {
+            let stream = topics.stream;
             match read(&kafka, topics, rewinds).await {
+                Ok(None) | Err(kafka::Error::TopicMissing { .. }) if has_checkpoint => {
+                    let records = checkpoints::last_checkpoint(kafka, stream.0).await.map(|it| it.last_records);
+                    let records = records.filter(|records| !records.is_empty());
+                    Ok(records.map(|records| records.into_iter().map(|record| record.cursor).collect()))
+                }
                 Err(kafka::Error::TopicMissing { .. }) => Ok(None),
                 read => read.map_err(|error| error.to_string()),
             }

@@ -17,7 +17,7 @@ use twinfeed_model::{ids::StreamId, subscription_names::SubscriptionNames, versi
 use super::{
     Role,
     actor::WriterActor,
-    options::{StreamOptions, StreamSetup, WriterOptions},
+    options::{StreamDefinition, WriterOptions},
 };
 
 /// Commands and relay sessions waiting for the actor.
@@ -26,12 +26,12 @@ const COMMANDS_MAX: usize = 64;
 /// A command for a writer. Commands are applied in order.
 pub(super) enum WriterCommand {
     Assume(Role),
-    Join(Box<StreamSetup>),
+    Join(Box<StreamDefinition>),
     Resumes { stream: StreamId, since_ms: u64 },
     Resubscribes(StreamId),
     NextNames(StreamId, Arc<SubscriptionNames>),
-    Configure(Box<StreamSetup>),
-    Convert(Box<StreamSetup>),
+    Configure(Box<StreamDefinition>),
+    Convert(Box<StreamDefinition>),
     Leave(StreamId),
     Discard(StreamId),
     Hold { stream: StreamId, settled: Option<oneshot::Sender<()>> },
@@ -74,7 +74,7 @@ impl WriterHandle {
     }
 
     /// Adds a stream to the writer. If a stream with the same id is still leaving, the new one joins after it has left.
-    pub async fn join(&self, stream: impl Into<StreamSetup>) {
+    pub async fn join(&self, stream: impl Into<StreamDefinition>) {
         self.send(WriterCommand::Join(Box::new(stream.into()))).await;
     }
 
@@ -95,12 +95,12 @@ impl WriterHandle {
     }
 
     /// Applies new options to a stream and reconnects it.
-    pub async fn configure(&self, stream: impl Into<StreamSetup>) {
+    pub async fn configure(&self, stream: impl Into<StreamDefinition>) {
         self.send(WriterCommand::Configure(Box::new(stream.into()))).await;
     }
 
     /// Applies new options in which only the conversion or the topic differs. The connection stays open.
-    pub async fn convert(&self, stream: impl Into<StreamSetup>) {
+    pub async fn convert(&self, stream: impl Into<StreamDefinition>) {
         self.send(WriterCommand::Convert(Box::new(stream.into()))).await;
     }
 
@@ -167,7 +167,7 @@ pub(crate) struct SplitStream {
 }
 
 impl SplitStream {
-    /// Gives the stream a new writer, and returns that as [`start`] does.
+    /// Gives the stream a new writer, and returns that as [`start_writer`] does.
     pub(crate) fn start(self) -> (WriterHandle, impl Future<Output = ()> + Send) {
         (self.handle, self.actor.run(Vec::new()))
     }
@@ -175,19 +175,10 @@ impl SplitStream {
 
 /// Creates a writer. The returned future runs it and belongs in a supervised job. The role and the first streams are
 /// passed together: a writer without a role discards frames, and a feed may deliver before the next command arrives.
-pub fn start(
+pub(crate) fn start_writer(
     options: WriterOptions,
     role: Role,
-    streams: Vec<StreamOptions>,
-) -> (WriterHandle, impl Future<Output = ()> + Send) {
-    start_with_policies(options, role, streams.into_iter().map(StreamSetup::from).collect())
-}
-
-/// Like [`start`], with a policy for the records of each stream.
-pub fn start_with_policies(
-    options: WriterOptions,
-    role: Role,
-    streams: Vec<StreamSetup>,
+    streams: Vec<StreamDefinition>,
 ) -> (WriterHandle, impl Future<Output = ()> + Send) {
     let (handle, actor) = create(options, role);
     (handle, actor.run(streams))

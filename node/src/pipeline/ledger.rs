@@ -26,14 +26,8 @@ impl TopicLedger {
     }
 
     /// Notes a write, and returns the ledger for its records if they may carry one. Otherwise its gaps stay unwritten.
-    pub(super) fn write(
-        &mut self,
-        epoch: u64,
-        batch: Option<&BatchCompleteness>,
-        may_carry: bool,
-    ) -> Option<StreamLedger> {
-        self.is_carried = may_carry && batch.is_some();
-        let batch = batch?;
+    pub(super) fn write(&mut self, epoch: u64, batch: &BatchCompleteness, may_carry: bool) -> Option<StreamLedger> {
+        self.is_carried = may_carry;
         if !self.gaps.is_current(epoch, batch.gap_count) {
             Arc::make_mut(&mut self.gaps).add(epoch, batch.gap_count, &batch.new_gaps);
         }
@@ -84,7 +78,7 @@ mod tests {
         let mut batch = BatchCompleteness::default();
         batch.gap_count = 1;
         batch.new_gaps.extend(is_gap_new.then(|| ReportedGap::new(1, 2, GapCause::NotSubscribed)));
-        ledger.write(7, Some(&batch), may_carry).map(|ledger| ledger.gaps.unwritten_entries(0).len())
+        ledger.write(7, &batch, may_carry).map(|ledger| ledger.gaps.unwritten_entries(0).len())
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use tokio::sync::{broadcast, watch};
@@ -14,13 +14,12 @@ use twinfeed_kafka::{
     records::marks::RecordMarks,
 };
 use twinfeed_model::{ids::StreamId, report::WriterReport};
-use twinfeed_writer::{AssignedRole, LookupPlan, Remedy, TopicLookups, Writer, record::OutRecord};
+use twinfeed_writer::{AssignedRole, ConnectionSlot, LookupPlan, Remedy, TopicLookups, Writer, record::OutRecord};
 
 use super::{
-    connections::ConnectionSlot,
     cursors::{self, StreamTopics},
     ledger::TopicLedger,
-    options::StreamSetup,
+    options::StreamDefinition,
     pace::Pace,
     tails::LookupRequest,
     topic_change,
@@ -40,14 +39,14 @@ pub(super) struct StreamTable {
     pub(super) role: AssignedRole,
     streams: BTreeMap<StreamId, Box<StreamEntry>>,
     /// Streams waiting for one with the same id to leave, each with the time since which it may have been read.
-    arriving: BTreeMap<StreamId, (StreamSetup, Option<u64>)>,
+    arriving: BTreeMap<StreamId, (StreamDefinition, Option<u64>)>,
     /// Streams whose topic has changed and has not been looked up since.
     retargeted: BTreeSet<StreamId>,
     ticks: u32,
 }
 
 struct StreamEntry {
-    options: StreamSetup,
+    options: StreamDefinition,
     target: Arc<Target>,
     /// The target before the last topic change.
     former_target: Option<Arc<Target>>,
@@ -82,7 +81,7 @@ impl StreamTable {
     // --- joining and leaving ---------------------------------------------------------------------------------------
 
     /// Returns the stream if it can join immediately; otherwise queues it.
-    pub(super) fn arrives(&mut self, stream: StreamSetup) -> Option<StreamSetup> {
+    pub(super) fn arrives(&mut self, stream: StreamDefinition) -> Option<StreamDefinition> {
         let id = stream.settings.stream;
         if self.streams.contains_key(&id) {
             self.arriving.insert(id, (stream, None));
@@ -91,7 +90,7 @@ impl StreamTable {
         Some(stream)
     }
 
-    pub(super) fn joined(&mut self, options: StreamSetup) {
+    pub(super) fn joined(&mut self, options: StreamDefinition) {
         let id = options.settings.stream;
         let target = Arc::new(options.target.clone());
         let rules = &options.feed.spec.rules;
@@ -139,7 +138,7 @@ impl StreamTable {
     }
 
     /// Returns the stream if one with its id has joined and is not leaving.
-    pub(super) fn reconfigured(&mut self, stream: StreamSetup) -> Option<StreamSetup> {
+    pub(super) fn reconfigured(&mut self, stream: StreamDefinition) -> Option<StreamDefinition> {
         let id = stream.settings.stream;
         if let Some((arriving, _)) = self.arriving.get_mut(&id) {
             *arriving = stream;
@@ -167,7 +166,7 @@ impl StreamTable {
     }
 
     /// Removes the stream, and returns the one that was waiting for its id.
-    pub(super) fn left(&mut self, id: StreamId) -> Option<(StreamSetup, Option<u64>)> {
+    pub(super) fn left(&mut self, id: StreamId) -> Option<(StreamDefinition, Option<u64>)> {
         self.streams.remove(&id);
         self.arriving.remove(&id)
     }
@@ -195,7 +194,7 @@ impl StreamTable {
         Some((&options.settings.connector, &options.feed))
     }
 
-    pub(super) fn setup(&self, id: StreamId) -> Option<&StreamSetup> {
+    pub(super) fn setup(&self, id: StreamId) -> Option<&StreamDefinition> {
         self.streams.get(&id).map(|member| &member.options)
     }
 
@@ -211,10 +210,22 @@ impl StreamTable {
         kafka: &kafka::Options,
     ) -> Option<(&str, twinfeed_websocket::Subscription, twinfeed_websocket::StreamContext)> {
         let StreamEntry { options, shared, .. } = self.streams.get(&id)?.as_ref();
+        if slot == ConnectionSlot::Snapshots {
+            let context =
+                twinfeed_websocket::StreamContext { options: Arc::clone(&options.feed_options), ..Default::default() };
+            return Some((&options.settings.connector, options.feed.clone(), context));
+        }
         let is_primary = slot == ConnectionSlot::Primary;
+        let (AssignedRole::Owner { epoch } | AssignedRole::Standby { epoch }) = self.role;
+        let has_run = options.first_epoch != Some(epoch.max(options.settings.since));
         let cursors = options.feed.spec.rules.cursor.as_ref().map(|cursor| {
             let kafka = shared.kafka.get_or_init(|| watch::Sender::new(kafka.clone()));
-            cursors::reader(kafka.subscribe(), shared.topics.subscribe(), cursor.rewind > 1)
+            cursors::reader(
+                kafka.subscribe(),
+                shared.topics.subscribe(),
+                cursor.rewind > 1,
+                options.settings.has_history && has_run,
+            )
         });
         let context = twinfeed_websocket::StreamContext {
             report: shared.report.as_ref().filter(|_| is_primary).map(watch::Sender::subscribe),
@@ -245,14 +256,8 @@ impl StreamTable {
         }
     }
 
-    /// Returns the streams that fetch fresh snapshots, with their intervals.
-    pub(super) fn with_fresh_snapshots(
-        &self,
-    ) -> impl Iterator<Item = (StreamId, Duration, &twinfeed_websocket::Subscription)> {
-        self.streams.iter().filter(|(_, member)| member.leaves_by.is_none()).filter_map(|(id, member)| {
-            let interval_ms = member.options.feed.spec.rules.snapshot.as_ref()?.interval_ms;
-            (interval_ms > 0).then(|| (*id, Duration::from_millis(interval_ms), &member.options.feed))
-        })
+    pub(super) fn definitions(&self) -> impl Iterator<Item = &StreamDefinition> {
+        self.streams.values().map(|member| &member.options)
     }
 
     pub(super) fn stops_at_oversize(&self, id: StreamId) -> bool {
@@ -280,6 +285,7 @@ impl StreamTable {
             let has_keys = options.recipe.as_ref().is_some_and(|config| config.chain.makes_keys());
             Some(LookupRequest {
                 is_first_start: options.first_epoch == Some(plan.unwritten_from),
+                has_history: options.settings.has_history,
                 has_keys,
                 has_cursor: options.feed.spec.rules.cursor.is_some(),
                 has_default_partition: !has_keys && options.policy.partition.is_none(),
@@ -318,18 +324,14 @@ impl StreamTable {
             .find_map(|id| Some((id, self.streams.get(&id)?.target.topic.clone())))
     }
 
-    pub(super) fn batches(&self, records: Vec<Arc<Vec<OutRecord>>>) -> Vec<Batch> {
-        let batch = |records: Arc<Vec<OutRecord>>| {
-            let StreamEntry { target, coverage, options, marks, .. } =
-                self.streams.get(&StreamId(records.first()?.stream))?.as_ref();
-            let conversion_config = options.recipe.clone();
-            let partition = options.policy.other_partitions();
-            let conversion = conversion_config.map(|conversion_config| {
-                Conversion::new(conversion_config, coverage.clone()).with_partition(partition).with_marks(marks.clone())
-            });
-            Some(Batch { target: Arc::clone(target), records, conversion })
-        };
-        records.into_iter().filter_map(batch).collect()
+    pub(super) fn batch(&self, records: Arc<Vec<OutRecord>>) -> Option<Batch> {
+        let StreamEntry { target, coverage, options, marks, .. } =
+            self.streams.get(&StreamId(records.first()?.stream))?.as_ref();
+        let partition = options.policy.other_partitions();
+        let conversion = options.recipe.clone().map(|conversion_config| {
+            Conversion::new(conversion_config, coverage.clone()).with_partition(partition).with_marks(marks.clone())
+        });
+        Some(Batch { target: Arc::clone(target), records, conversion })
     }
 
     // --- relay batching and reports --------------------------------------------------------------------------------

@@ -30,7 +30,7 @@ use twinfeed_runtime::{
     supervise::JobKind,
 };
 use twinfeed_telemetry::traces::Span;
-use twinfeed_writer::{InitPlan, KafkaNotice, ProducerInitError, TopicLookups};
+use twinfeed_writer::{InitPlan, KafkaNotice, ProducerInitError, StreamId, TopicEvidence, TopicLookups};
 
 use super::{
     failure,
@@ -55,7 +55,7 @@ pub(super) struct ReadyProducer {
     pub(super) producer: kafka::FencedProducer,
     pub(super) tails: SharedTailReader,
     pub(super) lookups: TopicLookups,
-    pub(super) facts: Vec<twinfeed_writer::Fact>,
+    pub(super) evidence: Vec<(StreamId, TopicEvidence)>,
     pub(super) notices: Vec<KafkaNotice>,
 }
 
@@ -195,7 +195,7 @@ async fn sequence(
     faults::pass(Point::OpeningAfterCheck).await;
     let confirmed = Instant::now();
     let step = span.step("tails");
-    let LookupResult { lookups, is_outrun, facts, notices } = tails.look_up(prepared).await;
+    let LookupResult { lookups, is_outrun, evidence, notices } = tails.look_up(prepared).await;
     step.end(lookups.streams.iter().any(|(_, found)| found.is_err()).then_some("kafka"));
     if is_outrun {
         require_owner(confirm().await, plan.epoch)?;
@@ -205,7 +205,7 @@ async fn sequence(
         writer = %options.id, epoch = %plan.epoch, streams = lookups.streams.len(), fence = ?fenced - began,
         confirm = ?confirmed - fenced, tails = ?confirmed.elapsed(), "writer.opened"
     );
-    Ok(ReadyProducer { producer, tails, lookups, facts, notices })
+    Ok(ReadyProducer { producer, tails, lookups, evidence, notices })
 }
 
 /// Fails unless the assignment was confirmed. On an error the caller drops its producer.

@@ -7,7 +7,7 @@ use twinfeed_model::{
     relay::{OwnerMessage, StandbyMessage},
 };
 use twinfeed_runtime::queue::{Note, Queued, TrySendError};
-use twinfeed_writer::{Now, RelayMessage, Relayed, Writer};
+use twinfeed_writer::{Now, PeerMessage, Writer};
 
 /// An open session, named after the peer's role.
 pub(super) enum RelayEnd {
@@ -96,45 +96,43 @@ pub(super) fn send_pending(relay: &mut Option<RelayEnd>, writer: &mut Writer, pe
     match relay {
         None => {}
         Some(RelayEnd::Standby(open)) => {
-            open.send_pending(|| next_sendable(|| writer.next_relayed(), peer_knows_ledger, for_standby));
+            open.send_pending(|| next_sendable(|| writer.next_for_peer(), peer_knows_ledger, for_standby));
         }
         Some(RelayEnd::SecondStandby(open)) => {
-            open.send_pending(|| for_standby(writer.next_for_second_standby(now)?).map(Queued::Item));
+            open.send_pending(|| for_standby(writer.next_for_second_peer(now)?).map(Queued::Item));
         }
         Some(RelayEnd::Owner { open, .. }) => {
-            open.send_pending(|| next_sendable(|| writer.next_relayed(), peer_knows_ledger, for_owner));
+            open.send_pending(|| next_sendable(|| writer.next_for_peer(), peer_knows_ledger, for_owner));
         }
     }
 }
 
 /// Returns the next message of `next` that the peer knows.
 fn next_sendable<M>(
-    mut next: impl FnMut() -> Option<Relayed>,
+    mut next: impl FnMut() -> Option<PeerMessage>,
     peer_knows_ledger: bool,
-    for_peer: fn(RelayMessage) -> Option<M>,
+    for_peer: fn(PeerMessage) -> Option<M>,
 ) -> Option<Queued<M>> {
     loop {
         match next()? {
-            Relayed::Message(message) => return for_peer(message).map(Queued::Item),
-            Relayed::Ledger(stream, body) if peer_knows_ledger => {
-                return Some(Queued::Note(Note { subject: stream.0, body }));
-            }
-            _ => {}
+            PeerMessage::Ledger(..) if !peer_knows_ledger => {}
+            PeerMessage::Ledger(stream, body) => return Some(Queued::Note(Note { subject: stream.0, body })),
+            message => return for_peer(message).map(Queued::Item),
         }
     }
 }
 
-fn for_standby(message: RelayMessage) -> Option<StreamMessage<OwnerMessage>> {
+fn for_standby(message: PeerMessage) -> Option<StreamMessage<OwnerMessage>> {
     match message {
-        RelayMessage::ToStandby(stream, message) => Some(StreamMessage { stream, message }),
-        RelayMessage::ToOwner(..) => None,
+        PeerMessage::ToStandby(stream, message) => Some(StreamMessage { stream, message }),
+        PeerMessage::ToOwner(..) | PeerMessage::Ledger(..) => None,
     }
 }
 
-fn for_owner(message: RelayMessage) -> Option<StreamMessage<StandbyMessage>> {
+fn for_owner(message: PeerMessage) -> Option<StreamMessage<StandbyMessage>> {
     match message {
-        RelayMessage::ToOwner(stream, message) => Some(StreamMessage { stream, message }),
-        RelayMessage::ToStandby(..) => None,
+        PeerMessage::ToOwner(stream, message) => Some(StreamMessage { stream, message }),
+        PeerMessage::ToStandby(..) | PeerMessage::Ledger(..) => None,
     }
 }
 
@@ -229,8 +227,8 @@ mod tests {
     async fn ledger_messages_keep_their_order_and_are_dropped_for_a_peer_that_does_not_know_them() {
         for (peer_knows_ledger, expected) in [(true, vec!["greet", "ledger", "greet"]), (false, vec!["greet", "greet"])]
         {
-            let greet = || Relayed::Message(RelayMessage::ToStandby(StreamId(1), OwnerMessage::Greet));
-            let mut pending = [greet(), Relayed::Ledger(StreamId(2), "body".into()), greet()].into_iter();
+            let greet = || PeerMessage::ToStandby(StreamId(1), OwnerMessage::Greet);
+            let mut pending = [greet(), PeerMessage::Ledger(StreamId(2), "body".into()), greet()].into_iter();
             // The session receives what it sends.
             let (outgoing, incoming) = direction();
             let mut open = SessionEnd::new(RelaySession { incoming, outgoing });

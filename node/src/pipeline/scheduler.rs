@@ -6,12 +6,11 @@
 //! connection's events larger but not the standby's messages, so the relay would fall behind and never align.
 
 use twinfeed_cluster::relay_session::StreamMessage;
-use twinfeed_model::{frame::FeedEvent, ids::StreamId, relay::StandbyMessage};
-use twinfeed_websocket::SessionEvent;
-use twinfeed_writer::marks::Mark;
+use twinfeed_model::{frame::SubscriptionEvent, ids::StreamId, relay::StandbyMessage};
+use twinfeed_writer::ConnectionSlot;
 
 use super::{
-    connections::{ConnectionSlot, FeedConnections},
+    connections::FeedConnections,
     relay_end::{RelayEnd, RelayEvent, receive},
 };
 
@@ -22,8 +21,7 @@ const LAG_MAX: isize = 256;
 
 /// An event from a feed connection or from the relay.
 pub(super) enum Traffic {
-    Fed((StreamId, ConnectionSlot), FeedEvent),
-    Marked { stream: StreamId, slot: ConnectionSlot, subscription: u64, mark: Mark },
+    Fed((StreamId, ConnectionSlot), SubscriptionEvent),
     Relayed(RelayEvent),
 }
 
@@ -37,13 +35,7 @@ pub(super) struct TrafficScheduler {
 impl TrafficScheduler {
     /// Cancel safe.
     pub(super) async fn next(&mut self, connections: &mut FeedConnections, relay: &mut Option<RelayEnd>) -> Traffic {
-        let fed = async {
-            let ((stream, slot), event) = connections.next().await?;
-            Some(match event {
-                SessionEvent::Feed(event) => Traffic::Fed((stream, slot), event),
-                SessionEvent::Marked { subscription, mark } => Traffic::Marked { stream, slot, subscription, mark },
-            })
-        };
+        let fed = async { connections.next().await.map(|(id, event)| Traffic::Fed(id, event)) };
         self.first(fed, receive(relay)).await
     }
 
@@ -68,7 +60,6 @@ impl TrafficScheduler {
         let at_least_one = |frames: usize| frames.max(1).cast_signed();
         self.lead = match &traffic {
             Traffic::Fed(_, event) => self.lead - at_least_one(event.frames()),
-            Traffic::Marked { .. } => self.lead - 1,
             Traffic::Relayed(RelayEvent::FromStandby(StreamMessage { message, .. })) => match message {
                 StandbyMessage::Frames { frames, .. } => self.lead + at_least_one(frames.len()),
                 StandbyMessage::Digests { fingerprints, .. } => self.caught_up_by(at_least_one(fingerprints.len())),
@@ -104,7 +95,10 @@ mod tests {
         let stream = StreamId(1);
         let mut scheduler = TrafficScheduler::default();
         let fed = || {
-            Traffic::Fed((stream, ConnectionSlot::Primary), FeedEvent::Frames { subscription: 1, frames: frames(4) })
+            Traffic::Fed(
+                (stream, ConnectionSlot::Primary),
+                SubscriptionEvent::Frames { subscription: 1, frames: frames(4) },
+            )
         };
         let message = || StandbyMessage::Frames { subscription: 2, first_index: 1, frames: frames(256) };
         let relayed = || ready(RelayEvent::FromStandby(StreamMessage { stream, message: message() }));
@@ -122,7 +116,10 @@ mod tests {
     async fn small_relayed_messages_keep_up_with_the_large_events_of_a_backlog() {
         let stream = StreamId(1);
         let fed = || {
-            Traffic::Fed((stream, ConnectionSlot::Primary), FeedEvent::Frames { subscription: 1, frames: frames(40) })
+            Traffic::Fed(
+                (stream, ConnectionSlot::Primary),
+                SubscriptionEvent::Frames { subscription: 1, frames: frames(40) },
+            )
         };
         let fingerprints = vec![twinfeed_dedup::Fingerprint::from_u128(1); 2];
         for message in [

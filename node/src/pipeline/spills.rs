@@ -6,7 +6,7 @@ use futures_util::StreamExt as _;
 use tokio::sync::mpsc;
 use tokio_stream::{StreamMap, wrappers::UnboundedReceiverStream};
 use twinfeed_model::ids::StreamId;
-use twinfeed_writer::{Input, SpillRequest, SpillResult};
+use twinfeed_writer::{SpillRequest, SpillResult, WriterInput};
 
 use super::pending::take_all;
 use crate::spill::{SpillHandle, SpillStore};
@@ -24,8 +24,8 @@ impl WriterSpills {
     }
 
     /// Returns the input that reports existing segments to a stream that has just joined, if there are any.
-    pub(super) fn joined(&mut self, stream: StreamId) -> Option<Input> {
-        (self.spills.bytes(stream) > 0).then(|| Input::Spilled { stream, news: self.take(stream) })
+    pub(super) fn joined(&mut self, stream: StreamId) -> Option<WriterInput> {
+        (self.spills.bytes(stream) > 0).then(|| WriterInput::Spilled { stream, news: self.take(stream) })
     }
 
     pub(super) fn left(&mut self, stream: StreamId) {
@@ -54,8 +54,8 @@ impl WriterSpills {
     }
 
     /// Returns the next result, or `None` while no spill is open. Cancel safe.
-    pub(super) async fn next(&mut self) -> Option<Input> {
-        self.results.next().await.map(|(stream, result)| Input::Spilled { stream, news: result })
+    pub(super) async fn next(&mut self) -> Option<WriterInput> {
+        self.results.next().await.map(|(stream, result)| WriterInput::Spilled { stream, news: result })
     }
 
     fn take(&mut self, stream: StreamId) -> SpillResult {

@@ -3,15 +3,17 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use futures_util::future::join_all;
 use twinfeed_dedup::{Fingerprint, RecordId, SubscriptionId, TailRecord};
-use twinfeed_kafka::kafka;
+use twinfeed_kafka::{checkpoints, kafka};
 use twinfeed_model::{calendar::TopicCalendar, ids::Epoch};
 use twinfeed_runtime::{
     clock::wall_ms,
     faults::{self, Bug},
 };
 use twinfeed_writer::{
-    Fact, KafkaNotice, LookupPlan, Offsets, Remedy, StreamTopicState, TailFrom, TopicLookups, WriterFailure,
+    KafkaNotice, LookupPlan, Offsets, Remedy, StreamId, StreamTopicState, TailFrom, TopicEvidence, TopicLookups,
+    WriterFailure, history::Checkpoint,
 };
 
 use super::{dated_topics::DatedTopics, failure, topic_change};
@@ -33,6 +35,8 @@ pub(super) struct LookupRequest {
     pub(super) dated_to_read: BTreeSet<String>,
     /// The stream has not run before, so a long search for its records in a shared topic would find none.
     pub(super) is_first_start: bool,
+    /// The stream has checkpoints.
+    pub(super) has_history: bool,
     pub(super) has_keys: bool,
     /// The feed replays from the stream's last records.
     pub(super) has_cursor: bool,
@@ -53,6 +57,14 @@ impl LookupRequest {
         Ok(())
     }
 
+    /// Reads the last checkpoint of a stream that may have a gap. It says more than the records do if the feed has been quiet.
+    async fn last_checkpoint(&self, kafka: &kafka::Options) -> Option<Checkpoint> {
+        if !self.has_history || self.is_first_start || self.plan.redundant {
+            return None;
+        }
+        checkpoints::last_checkpoint(kafka.clone(), self.plan.stream.0).await
+    }
+
     /// Returns whether the stream is known to have written to its current topic.
     fn has_written(&self) -> bool {
         self.new_target.is_none() && self.plan.tail_from.offsets().is_some_and(|known| !known.is_empty())
@@ -70,15 +82,15 @@ pub(super) struct LookupResult {
     /// A topic holds records of an epoch that this node has not begun: another node has taken the stream over since, or
     /// the cluster has lost track of that epoch.
     pub(super) is_outrun: bool,
-    /// What the headers of the records say. The writer must learn it before `lookups`.
-    pub(super) facts: Vec<Fact>,
+    /// What the headers and the checkpoints say. The writer must learn it before `lookups`.
+    pub(super) evidence: Vec<(StreamId, TopicEvidence)>,
     pub(super) notices: Vec<KafkaNotice>,
 }
 
 impl LookupResult {
     /// Returns the result of a lookup that has read nothing.
     pub(super) fn unread(lookups: TopicLookups) -> Self {
-        Self { lookups, is_outrun: false, facts: Vec::new(), notices: Vec::new() }
+        Self { lookups, is_outrun: false, evidence: Vec::new(), notices: Vec::new() }
     }
 }
 
@@ -107,27 +119,17 @@ impl SharedTailReader {
 
     /// Looks up the topics of these streams.
     pub(super) async fn look_up(&self, prepared: PreparedLookup) -> LookupResult {
-        let PreparedLookup { requests: streams, created } = prepared;
-        let mut found: Vec<KafkaResult<TailProgress>> = Vec::with_capacity(streams.len());
-        let ends = self.0.end_offsets(streams.iter().map(|request| request.target.clone()).collect()).await;
-        for ((request, created), ends) in streams.iter().zip(created).zip(ends) {
-            found.push(created.and(ends).map(|ends| TailProgress::new(request, ends.into_iter().collect())));
-        }
-        self.read(&streams, &mut found).await;
-        self.bound_gaps(&streams, &mut found).await;
+        let PreparedLookup { requests: streams, created, kafka } = prepared;
+        let checkpoints = join_all(streams.iter().map(|request| request.last_checkpoint(&kafka)));
+        let (found, checkpoints) = tokio::join!(self.read_topics(&streams, created), checkpoints);
         let mut notices = Vec::new();
-        let mut facts = Vec::new();
-        for (request, read) in
-            streams.iter().zip(&found).filter_map(|(request, read)| Some((request, read.as_ref().ok()?)))
-        {
-            let stream = request.plan.stream;
-            if read.complete_through_ms > 0 {
-                facts.push(Fact::TopicCompleteThrough { stream, at_ms: read.complete_through_ms });
-            }
-            if request.has_cursor {
-                let records = read.after_hole.iter().map(|&(epoch, sequence)| RecordId { epoch, sequence });
-                facts.push(Fact::RecordsAfterHole { stream, records: records.collect() });
-            }
+        let mut evidence = Vec::new();
+        for ((request, read), checkpoint) in streams.iter().zip(&found).zip(checkpoints) {
+            let Ok(read) = read else { continue };
+            let after_hole = read.after_hole.iter().filter(|_| request.has_cursor);
+            let after_hole = after_hole.map(|&(epoch, sequence)| RecordId { epoch, sequence }).collect();
+            let complete_through_ms = read.complete_through_ms;
+            evidence.push((request.plan.stream, TopicEvidence { complete_through_ms, after_hole, checkpoint }));
             request.coverage.are_committed(read.tail.records.iter().map(|it| (it.partition, it.epoch, it.sequence)));
             notices.extend(self.losses(request, &read.offsets).await);
             let unused = request.partitions.filter(|count| *count > 1 && request.has_default_partition);
@@ -149,7 +151,22 @@ impl SharedTailReader {
             (request.plan.stream, found)
         });
         let lookups = TopicLookups { streams: results.collect() };
-        LookupResult { lookups, is_outrun, facts, notices }
+        LookupResult { lookups, is_outrun, evidence, notices }
+    }
+
+    async fn read_topics(
+        &self,
+        streams: &[LookupRequest],
+        created: Vec<KafkaResult<()>>,
+    ) -> Vec<KafkaResult<TailProgress>> {
+        let mut found = Vec::with_capacity(streams.len());
+        let ends = self.0.end_offsets(streams.iter().map(|request| request.target.clone()).collect()).await;
+        for ((request, created), ends) in streams.iter().zip(created).zip(ends) {
+            found.push(created.and(ends).map(|ends| TailProgress::new(request, ends.into_iter().collect())));
+        }
+        self.read(streams, &mut found).await;
+        self.bound_gaps(streams, &mut found).await;
+        found
     }
 
     /// Returns a notice for each partition that ends before the offset to which the stream had committed.
@@ -242,6 +259,7 @@ pub(super) struct PreparedLookup {
     pub(super) requests: Vec<LookupRequest>,
     /// For each request, whether its topic could be created.
     created: Vec<KafkaResult<()>>,
+    kafka: kafka::Options,
 }
 
 /// Creates missing topics, where allowed, for streams that have never written. A topic that disappears later was
@@ -261,7 +279,7 @@ pub(super) async fn create(kafka: &kafka::Options, mut streams: Vec<LookupReques
     for (request, created) in streams.iter_mut().zip(&mut created).filter(|(_, created)| created.is_ok()) {
         *created = request.name_dated_topics(kafka).await;
     }
-    PreparedLookup { requests: streams, created }
+    PreparedLookup { requests: streams, created, kafka: kafka.clone() }
 }
 
 /// Replaces "the topic is missing" with the reason why [`create`] did not create it. A producer does not open if none of

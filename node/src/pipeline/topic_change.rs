@@ -21,7 +21,11 @@ pub(super) fn label(offsets: &mut Offsets, topic: &str) {
 
 /// Returns the numbers of the partitions that have an offset.
 pub(super) fn partitions(offsets: &Offsets) -> impl Iterator<Item = i32> {
-    offsets.keys().copied().filter(|number| *number != LABEL)
+    offsets.keys().copied().filter(|number| is_partition(*number))
+}
+
+pub(super) fn is_partition(number: i32) -> bool {
+    number != LABEL
 }
 
 pub(super) fn is_labelled(offsets: &Offsets, topic: &str) -> bool {

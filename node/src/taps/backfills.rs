@@ -1,56 +1,46 @@
-//! Carries an operator's request for a backfill from the admin service to the stream that this node owns.
+//! Carries an operator's request for a backfill from the admin service to the writer that has the stream on this node.
 
 use std::{
     collections::BTreeMap,
     sync::{Mutex, PoisonError},
 };
 
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
+use twinfeed_writer::{
+    StreamId,
+    fill::{FillCounts, FillError},
+};
 
-/// The number of requests that may wait for one stream.
-const WAITING_MAX: usize = 4;
-/// The number of backfills on a node that read Kafka at once. Each has a thread and a consumer meanwhile.
-const READERS_MAX: usize = 4;
+/// Receives the result of a fill, or `None` if this node does not write the stream.
+pub(crate) type BackfillReply = oneshot::Sender<Option<Result<FillCounts, FillError>>>;
 
 /// A period to fill from the archive, in Unix milliseconds.
 pub(crate) struct BackfillRequest {
-    pub(crate) from_ms: u64,
-    pub(crate) to_ms: u64,
-    pub(crate) reply: oneshot::Sender<Result<BackfillCounts, String>>,
+    pub(crate) stream: StreamId,
+    pub(crate) period_ms: (u64, u64),
+    pub(crate) reply: BackfillReply,
 }
 
-/// The numbers of messages of a finished backfill.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BackfillCounts {
-    pub(crate) fetched: u64,
-    pub(crate) written: u64,
-}
-
-/// The streams that this node owns and that have an archive.
-pub(crate) struct Backfills {
-    by_connector: Mutex<BTreeMap<String, mpsc::Sender<BackfillRequest>>>,
-    pub(crate) readers: Semaphore,
-}
-
-impl Default for Backfills {
-    fn default() -> Self {
-        Self { by_connector: Mutex::default(), readers: Semaphore::new(READERS_MAX) }
-    }
-}
+/// The streams on this node that have an archive, by connector.
+#[derive(Default)]
+pub(crate) struct Backfills(Mutex<BTreeMap<String, (StreamId, mpsc::Sender<BackfillRequest>)>>);
 
 impl Backfills {
-    /// Accepts the requests for a connector, until the receiver is dropped.
-    pub(crate) fn accept(&self, connector: &str) -> mpsc::Receiver<BackfillRequest> {
-        let (sender, receiver) = mpsc::channel(WAITING_MAX);
-        let mut senders = self.by_connector.lock().unwrap_or_else(PoisonError::into_inner);
-        senders.retain(|_, sender| !sender.is_closed());
-        senders.insert(connector.to_owned(), sender);
-        receiver
+    pub(crate) fn accept(&self, connector: &str, stream: StreamId, writer: mpsc::Sender<BackfillRequest>) {
+        let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        streams.retain(|_, (_, writer)| !writer.is_closed());
+        streams.insert(connector.to_owned(), (stream, writer));
     }
 
-    /// Returns where to send a request, if this node fills the connector's gaps.
-    pub(crate) fn of(&self, connector: &str) -> Option<mpsc::Sender<BackfillRequest>> {
-        let senders = self.by_connector.lock().unwrap_or_else(PoisonError::into_inner);
-        senders.get(connector).filter(|sender| !sender.is_closed()).cloned()
+    /// Forgets a stream that has left this writer, unless another one has it by now.
+    pub(crate) fn left(&self, stream: StreamId, writer: &mpsc::Sender<BackfillRequest>) {
+        let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        streams.retain(|_, known| known.0 != stream || !known.1.same_channel(writer));
+    }
+
+    /// Returns a connector's stream, and where to send a request for it.
+    pub(crate) fn of(&self, connector: &str) -> Option<(StreamId, mpsc::Sender<BackfillRequest>)> {
+        let streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        streams.get(connector).filter(|(_, writer)| !writer.is_closed()).cloned()
     }
 }

@@ -17,7 +17,7 @@ use twinfeed_model::{
 use twinfeed_runtime::supervise::{JobHandle, JobKind, Spawner};
 
 use super::{history::History, start::StartError};
-use crate::pipeline::{self, SplitStream, StreamSetup, WriterHandle};
+use crate::pipeline::{self, SplitStream, StreamDefinition, WriterHandle};
 
 /// A role of this node, and the jobs that carry it out.
 pub(super) struct RunningWriter {
@@ -85,7 +85,7 @@ pub(super) struct MovedStream {
 }
 
 /// The options of a stream, or why it cannot run here.
-pub(super) type StreamOptionsResult = Result<StreamSetup, StartError>;
+pub(super) type StreamOptionsResult = Result<StreamDefinition, StartError>;
 
 impl Stream {
     fn of(name: &str, role: &RoleSpec, spec: &StreamSpec, built: &StreamOptionsResult) -> Self {
@@ -117,7 +117,7 @@ impl RunningWriter {
             streams.insert(name.clone(), Stream::of(name, &spec, stream, &built));
             first.extend(built);
         }
-        let (handle, actor) = pipeline::start_with_policies(options, role(&spec), first);
+        let (handle, actor) = pipeline::start_writer(options, role(&spec), first);
         Self { spec, run_state: WriterRunState::spawn(spawner, name, handle, actor, kafka), streams, relay: None }
     }
 

@@ -18,8 +18,7 @@ pub(super) fn connected(
 ) -> impl Fn(&str, &StreamSpec) -> StreamOptionsResult {
     move |name, spec| {
         let mut setup = make(name, spec)?;
-        if let Some(conversion_config) =
-            setup.options.recipe.as_mut().filter(|it| it.chain.registry_converters().count() > 0)
+        if let Some(conversion_config) = setup.recipe.as_mut().filter(|it| it.chain.registry_converters().count() > 0)
             && let Some(connector) = state.connectors().get(name)
         {
             Arc::make_mut(conversion_config).chain =

@@ -26,7 +26,7 @@ use super::{
     running::{StreamOptionsResult, blank},
 };
 use crate::{
-    pipeline::{self, Confirm, ConfirmError, EventSink, StreamOptions, StreamSetup},
+    pipeline::{self, Confirm, ConfirmError, EventSink, StreamDefinition},
     spill::SpillStore,
     taps::Taps,
 };
@@ -117,7 +117,7 @@ pub(super) fn streams(
 ) -> impl Fn(&str, &StreamSpec) -> StreamOptionsResult {
     let role = role.clone();
     move |name, spec| {
-        Ok(StreamSetup { first_epoch: history.first_epoch(name), ..stream(settings, state, &role, name, spec)? })
+        Ok(StreamDefinition { first_epoch: history.first_epoch(name), ..stream(settings, state, &role, name, spec)? })
     }
 }
 
@@ -132,8 +132,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
     let stream = stream_id(state, connector);
     let policy = RecordPolicy::of(&connector.config);
     let feed_options = Arc::new(FeedOptions::of(&connector.config));
-    let location = || Arc::new(kafka::StreamLocation::of(&spec, policy, stream.0, connector.created_at_ms));
-    let location = feed_options.archive.is_some().then(location);
+    let location = Some(Arc::new(kafka::StreamLocation::of(&spec, policy, stream.0, connector.created_at_ms)));
     let conversion_config = conversion_config_of(&spec, policy, &feed_options);
     let by_key = conversion_config.as_ref().is_some_and(|conversion_config| conversion_config.chain.makes_keys())
         || policy.other_partitions().is_some();
@@ -146,8 +145,8 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
         (UrlSide::Secondary, Some(url)) => url.clone(),
         (UrlSide::Primary | UrlSide::Secondary, _) => feed.primary_url.clone(),
     };
-    let options = StreamOptions {
-        settings: twinfeed_writer::StreamSettings {
+    let definition = StreamDefinition {
+        settings: twinfeed_writer::StreamConfig {
             connector: connector.name.clone(),
             topic: spec.topic.name.clone(),
             feeds: spec.redundancy.feeds(),
@@ -162,17 +161,22 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
                 delivery: feed.rules.delivery(),
                 ..Default::default()
             }),
-            order: twinfeed_writer::OrderSettings {
-                holdback_ms: spec.holdback_ms,
-                lost_wait_ms: spec.lost_wait_ms,
-                backfills: feed.backfill.is_some(),
-            },
+            order: twinfeed_writer::SequenceWaits { holdback_ms: spec.holdback_ms, lost_wait_ms: spec.lost_wait_ms },
             commit_interval_us: spec.commit_interval_ms.map(|ms| ms * 1_000),
             behind_ms_max: feed.behind_timeout_ms,
             age_ms_max: feed.keep_alive.age_ms_max,
             buffer_bytes_max: usize::try_from(spec.buffer_bytes_max).unwrap_or(usize::MAX),
             when_full: spec.when_full,
             tells_gaps: spec.records.gap_topic.is_some(),
+            has_history: true,
+            partitions: None,
+            symbols: Vec::new(),
+            symbol: None,
+            event_times: None,
+            cursor: None,
+            archive: None,
+            books: None,
+            refresh: None,
         },
         feed: twinfeed_websocket::Subscription { url, spec: feed, dial: settings.dial.for_connector(name) },
         target,
@@ -180,8 +184,12 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
         creation: kafka::TopicCreation::of(&spec.topic, &spec.topic.name, message_bytes_max),
         recipe: conversion_config,
         report: watch::Sender::new(Arc::new(report)),
+        policy,
+        feed_options,
+        location,
+        first_epoch: None,
     };
-    Ok(StreamSetup { options, policy, feed_options, location, first_epoch: None })
+    Ok(definition.with_rules())
 }
 
 pub(super) fn stream_id(state: &State, connector: &Connector) -> StreamId {
@@ -376,8 +384,9 @@ mod tests {
             (first.settings.identity.compares_field("/connection"), first.settings.merge.distinct),
             (false, twinfeed_dedup::Distinct::Numbered)
         );
-        let order = twinfeed_writer::OrderSettings { holdback_ms: 50, lost_wait_ms: 700, backfills: true };
+        let order = twinfeed_writer::SequenceWaits { holdback_ms: 50, lost_wait_ms: 700 };
         assert_eq!(first.settings.order, order);
+        assert!(first.settings.has_history && first.settings.archive.is_some());
         assert_eq!(
             (first.settings.age_ms_max, first.settings.when_full),
             (82_800_000, twinfeed_writer::WhenFull::Spill { bytes_max: 32 << 20 })

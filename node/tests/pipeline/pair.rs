@@ -1,5 +1,7 @@
 //! Two writers of one connector, with channels in place of their relay.
 
+#![allow(deprecated, reason = "only the released interface starts a writer from outside the crate")]
+
 use std::{
     collections::BTreeMap,
     sync::{

@@ -1,6 +1,7 @@
 //! The `feed` tool: every subscriber gets every message from when it connects, despite skew, jitter and shuffling, and
 //! the ledger records exactly what was sent.
 
+#![allow(deprecated, reason = "the kit runs sessions through the released interface")]
 use std::{
     collections::BTreeSet,
     net::SocketAddr,

@@ -3,19 +3,18 @@
 use std::time::Instant;
 
 use twinfeed_model::{ids::StreamId, subscription_names::SubscriptionNames};
-use twinfeed_writer::{AssignedRole, Fact, Input};
+use twinfeed_writer::{AssignedRole, ConnectionSlot, WriterInput};
 
 use super::{CLOCK_ORIGIN, DRAIN_MAX, WriterActor};
-use crate::pipeline::{connections::ConnectionSlot, handle::WriterCommand, options::StreamSetup, warm_up::WarmUp};
+use crate::pipeline::{handle::WriterCommand, options::StreamDefinition, warm_up::WarmUp};
 
 impl WriterActor {
     pub(super) fn handle_command(&mut self, command: WriterCommand) {
-        self.release_withheld();
         match command {
             WriterCommand::Assume(role) => {
                 self.stream_table.role = role;
                 self.relay_send_at = None;
-                self.step(Input::Assume(role));
+                self.step(WriterInput::Assume(role));
                 self.stage_changed();
             }
             WriterCommand::Join(stream) => {
@@ -25,13 +24,13 @@ impl WriterActor {
             }
             WriterCommand::Resumes { stream, since_ms } => {
                 if self.stream_table.resumes(stream, since_ms) {
-                    self.step(Input::Resumes { stream, since_ms });
+                    self.step(WriterInput::Resumes { stream, since_ms });
                 }
             }
-            WriterCommand::Resubscribes(stream) => self.step(Input::Resubscribes(stream)),
+            WriterCommand::Resubscribes(stream) => self.step(WriterInput::Resubscribes(stream)),
             WriterCommand::NextNames(stream, names) => {
                 if self.learn_added_names(stream, &names) {
-                    self.step(Input::Resubscribes(stream));
+                    self.step(WriterInput::Resubscribes(stream));
                 }
             }
             WriterCommand::Configure(stream) => self.configure(*stream),
@@ -39,12 +38,12 @@ impl WriterActor {
             WriterCommand::Leave(stream) => {
                 self.connections.disconnect(stream);
                 if self.stream_table.leaves(stream, Instant::now() + DRAIN_MAX) {
-                    self.step(Input::Leave { stream, at_once: false });
+                    self.step(WriterInput::Leave { stream, at_once: false });
                 }
             }
             WriterCommand::Discard(stream) => {
                 self.stream_table.leaves(stream, Instant::now());
-                self.step(Input::Leave { stream, at_once: true });
+                self.step(WriterInput::Leave { stream, at_once: true });
             }
             WriterCommand::Hold { stream, settled } => self.hold(stream, settled),
             WriterCommand::SplitOff { stream, mut new, reply } => {
@@ -64,14 +63,13 @@ impl WriterActor {
         self.adjust_pace();
     }
 
-    pub(super) fn join(&mut self, stream: StreamSetup) {
+    pub(super) fn join(&mut self, stream: StreamDefinition) {
         let id = stream.settings.stream;
         let settings = stream.settings.clone();
         self.stream_table.joined(stream);
-        self.configure_books(id);
+        self.accept_backfills(id);
         self.connect(id, ConnectionSlot::Primary);
-        self.step(Input::Join(Box::new(settings)));
-        self.learn_event_times(id);
+        self.step(WriterInput::Join(Box::new(settings)));
         if let Some(found) = self.spills.joined(id) {
             self.step(found);
         }
@@ -85,7 +83,7 @@ impl WriterActor {
         }
     }
 
-    fn configure(&mut self, stream: StreamSetup) {
+    fn configure(&mut self, stream: StreamDefinition) {
         let Some(stream) = self.stream_table.reconfigured(stream) else { return };
         let id = stream.settings.stream;
         let settings = stream.settings.clone();
@@ -93,10 +91,9 @@ impl WriterActor {
             self.learn_added_names(id, &SubscriptionNames::of(&stream.feed.spec));
         }
         self.stream_table.joined(stream);
-        self.configure_books(id);
+        self.accept_backfills(id);
         self.connect(id, ConnectionSlot::Primary);
-        self.step(Input::Configure(Box::new(settings)));
-        self.learn_event_times(id);
+        self.step(WriterInput::Configure(Box::new(settings)));
         self.stream_table.publish_one(id, &self.writer);
     }
 
@@ -107,20 +104,17 @@ impl WriterActor {
         if names.is_empty() {
             return false;
         }
-        self.learn(Fact::NamesAdded { stream, names });
+        self.step(WriterInput::NamesAdded { stream, names });
         true
     }
 
-    fn convert(&mut self, stream: StreamSetup) {
+    fn convert(&mut self, stream: StreamDefinition) {
         let Some(stream) = self.stream_table.reconfigured(stream) else { return };
         let id = stream.settings.stream;
-        let revision = stream.settings.revision;
-        let feeds = stream.settings.feeds;
+        let settings = stream.settings.clone();
         self.stream_table.joined(stream);
-        self.configure_books(id);
-        self.step(Input::Feeds { stream: id, feeds });
-        self.step(Input::Revise { stream: id, revision });
-        self.learn_event_times(id);
+        self.accept_backfills(id);
+        self.step(WriterInput::Revise(Box::new(settings)));
         self.stream_table.publish_one(id, &self.writer);
     }
 }

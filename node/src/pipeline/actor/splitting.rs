@@ -2,15 +2,14 @@
 
 use tokio::sync::oneshot;
 use twinfeed_model::ids::StreamId;
-use twinfeed_writer::Input;
+use twinfeed_writer::{ConnectionSlot, WriterInput};
 
 use super::WriterActor;
-use crate::pipeline::pending::take_all;
 
 impl WriterActor {
     /// Stops writing a stream, and sends on `settled` once it may be split off. Without `settled`, writes it again.
     pub(super) fn hold(&mut self, stream: StreamId, settled: Option<oneshot::Sender<()>>) {
-        self.step(Input::Hold { stream, is_held: settled.is_some() });
+        self.step(WriterInput::Hold { stream, is_held: settled.is_some() });
         self.settling.remove(&stream);
         self.settling.extend(settled.map(|settled| (stream, settled)));
     }
@@ -28,21 +27,24 @@ impl WriterActor {
         new.stream_table = self.stream_table.split_off(stream);
         new.connections = self.connections.split_off(stream);
         new.spills = self.spills.split_off(stream);
-        new.backfilling.extend(self.backfilling.remove(&stream).map(|request| (stream, request)));
-        new.books.streams.extend(self.books.streams.remove_entry(&stream));
-        self.archives.remove(&stream);
+        new.requests = self.requests.split_off(stream);
+        new.backfill_replies.extend(self.backfill_replies.extract_if(.., |(of, _), _| *of == stream));
+        new.accept_backfills(stream);
+        new.connections.disconnect_slot(stream, ConnectionSlot::Snapshots);
         self.update_warm_targets();
     }
 
     /// Takes over what [`Self::split_off`] has moved to `split`, which never runs.
     pub(super) fn absorb(&mut self, mut split: Self) {
+        let streams: Vec<StreamId> = split.stream_table.definitions().map(|it| it.settings.stream).collect();
         self.stream_table.absorb(split.stream_table);
+        streams.into_iter().for_each(|stream| self.accept_backfills(stream));
         self.connections.absorb(split.connections);
         self.spills.absorb(split.spills);
-        self.backfilling.extend(take_all(&mut split.backfilling));
-        self.books.streams.append(&mut split.books.streams);
+        self.requests.absorb(split.requests);
+        self.backfill_replies.append(&mut split.backfill_replies);
         self.update_warm_targets();
-        let outputs = self.writer.absorb(split.writer, self.now());
+        let outputs = self.writer.take_over(split.writer, self.now());
         outputs.into_iter().for_each(|output| self.execute(output));
     }
 }

@@ -6,15 +6,14 @@ use futures_util::FutureExt;
 use twinfeed_cluster::relay_session::StreamMessage;
 use twinfeed_dedup::ToStandby;
 use twinfeed_model::{
-    frame::FeedEvent,
+    frame::SubscriptionEvent,
     relay::{OwnerMessage, StandbyMessage},
 };
 use twinfeed_runtime::faults::{self, Bug, Point};
-use twinfeed_writer::{AssignedRole, Fact, Input};
+use twinfeed_writer::{AssignedRole, ConnectionSlot, WriterInput};
 
 use super::WriterActor;
 use crate::pipeline::{
-    connections::ConnectionSlot,
     relay_end::{RelayEnd, RelayEvent},
     scheduler::Traffic,
 };
@@ -40,40 +39,26 @@ impl WriterActor {
         if self.options.taps.is_any_open() {
             self.copy_to_taps(&traffic);
         }
-        if let Some(traffic) = self.withhold(traffic).and_then(|traffic| self.sort_by_book(traffic)) {
-            self.deliver(traffic);
-        }
-    }
-
-    pub(super) fn deliver(&mut self, traffic: Traffic) {
         match traffic {
-            Traffic::Fed((stream, ConnectionSlot::LocalSecondary), event) => {
-                self.stream_table.touched(stream);
-                self.step(Input::StandInFed { stream, event });
-            }
-            Traffic::Fed((stream, ConnectionSlot::Primary), event) => {
+            Traffic::Fed((stream, slot), event) => {
                 self.stream_table.touched(stream);
                 let stands_by = matches!(self.stream_table.role, AssignedRole::Standby { .. });
-                let retains = stands_by && matches!(event, FeedEvent::Frames { .. });
+                let retains = stands_by && matches!(event, SubscriptionEvent::Frames { .. });
+                let is_marked = matches!(event, SubscriptionEvent::Marked { .. } | SubscriptionEvent::Refused { .. });
                 if retains {
                     faults::point(Point::StandbyBeforeRetain);
                 }
-                self.step(Input::Fed { stream, event });
+                self.step(WriterInput::Fed { stream, slot, event });
                 if retains {
                     faults::point(Point::StandbyBeforeSend);
-                    self.relay_by(self.pace.frames_at(Instant::now()));
                 }
-            }
-            Traffic::Marked { stream, subscription, mark, .. } => {
-                self.stream_table.touched(stream);
-                self.learn(Fact::Marked { stream, subscription, mark });
-                if matches!(self.stream_table.role, AssignedRole::Standby { .. }) {
+                if retains || stands_by && is_marked {
                     self.relay_by(self.pace.frames_at(Instant::now()));
                 }
             }
             Traffic::Relayed(RelayEvent::Ledger(stream, body)) => {
                 self.stream_table.touched(stream);
-                self.learn(Fact::Relayed { stream, body });
+                self.step(WriterInput::Ledger { stream, body });
             }
             Traffic::Relayed(RelayEvent::FromStandby(StreamMessage { stream, message })) => {
                 if brings_frames(&message) {
@@ -81,7 +66,7 @@ impl WriterActor {
                 }
                 // The standby may be waiting for an answer, and the acks go with it.
                 self.relay_send_at = None;
-                self.step(Input::FromStandby { stream, message });
+                self.step(WriterInput::FromStandby { stream, message });
             }
             Traffic::Relayed(RelayEvent::FromOwner(StreamMessage { stream, message })) => {
                 if releases(&message) {
@@ -92,7 +77,7 @@ impl WriterActor {
                     self.relay_send_at = None;
                 }
                 self.stream_table.touched(stream);
-                self.step(Input::FromOwner { stream, message });
+                self.step(WriterInput::FromOwner { stream, message });
                 self.stream_table.announce_commits(stream, &mut self.writer);
             }
             // Send the held message now, or `Writable` would fire on every iteration until it is sent.
@@ -103,18 +88,19 @@ impl WriterActor {
 
     fn relay_ended(&mut self) {
         let stood = matches!(self.relay.take(), Some(RelayEnd::Owner { stood: true, .. }));
-        self.step(Input::RelayEnded);
+        self.step(WriterInput::RelayEnded);
         if let AssignedRole::Standby { epoch } = self.stream_table.role
             && stood
             && faults::bug(Bug::SelfPromotion)
         {
-            self.step(Input::Assume(AssignedRole::Owner { epoch }));
+            self.step(WriterInput::Assume(AssignedRole::Owner { epoch }));
         }
     }
 
     /// Copies frames to the open taps.
     fn copy_to_taps(&self, traffic: &Traffic) {
-        if let Traffic::Fed((stream, slot), FeedEvent::Frames { frames, .. }) = traffic
+        if let Traffic::Fed((stream, slot), SubscriptionEvent::Frames { frames, .. }) = traffic
+            && *slot != ConnectionSlot::Snapshots
             && let Some((connector, _)) = self.stream_table.feed(*stream)
         {
             self.options.taps.publish(connector, frames, *slot == ConnectionSlot::LocalSecondary);
