@@ -98,6 +98,8 @@ pub(crate) struct Filler {
     tracker: Tracker,
     copies: Copies,
     start: Start,
+    /// The Unix time from which the tracker has seen every record.
+    began_ms: u64,
     jobs: Vec<Job>,
     round: Option<Box<Round>>,
     /// The requests of operators that wait for their period to end.
@@ -131,6 +133,7 @@ impl Filler {
             rules,
             copies: Copies::default(),
             start: if config.has_history { Start::Recalling } else { Start::Known },
+            began_ms: if is_new { 0 } else { now.wall_ms() },
             jobs: Vec::new(),
             round: None,
             requests: Vec::new(),
@@ -401,7 +404,12 @@ impl Filler {
             return;
         }
         self.is_compacted = result.as_ref().map_or(self.is_compacted, |scan| scan.retained.is_compacted);
-        let result = result.map(|scan| (scan.goal, scan.retained));
+        let result = result.map(|scan| {
+            // The time of the oldest record may come from this node's clock while that was behind.
+            let Retained { since_ms, .. } = scan.retained;
+            let since_ms = if since_ms == 0 { 0 } else { context.reporter.clock.widen(0, since_ms).1 };
+            (scan.goal, Retained { since_ms, ..scan.retained })
+        });
         if self.start == Start::CatchingUp {
             return self.caught_up(result.ok());
         }

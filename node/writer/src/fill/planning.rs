@@ -52,8 +52,10 @@ impl Filler {
         }
     }
 
+    /// Returns whether a gap has numbers that only this epoch can have written. A former owner may have filled an older hole.
     fn is_own_hole(&self, gap: &KeptGap) -> bool {
-        self.rules.addressing == Addressing::Numbers && gap.is_own && !gap.record.numbers.is_empty()
+        let is_recent = gap.record.from_ms >= self.began_ms || self.rules.fills_only_holes;
+        self.rules.addressing == Addressing::Numbers && gap.is_own && !gap.record.numbers.is_empty() && is_recent
     }
 
     /// Returns the job for the next gap that is due, with those near it.

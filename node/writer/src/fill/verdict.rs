@@ -220,7 +220,7 @@ impl Judge<'_> {
         match comparison.before {
             _ if had_none || self.joins_exactly(part, comparison) => self.stored_ms(),
             Some(join) if comparison.is_cut_at_join => join.at_ms.min(self.stored_ms().saturating_sub(1)),
-            _ => window.from_ms.min(self.stored_ms().saturating_sub(1)),
+            _ => earliest_ms.min(self.stored_ms().saturating_sub(1)),
         }
     }
 

@@ -117,6 +117,17 @@ impl SequenceOrder {
         }
     }
 
+    /// Notes a written record that no subscription delivered. The topic may have had the numbers around it for long, so it
+    /// neither begins a channel nor shows a hole.
+    pub(crate) fn added(&mut self, payload: &Payload, now_ms: u64) {
+        let Some(range) = self.numbered.range(&payload.bytes) else { return };
+        if let Some(channel) = self.channels.get_mut(&range.channel) {
+            channel.extend(range);
+            self.holes.fill(range);
+            self.release_successors(range.channel, now_ms);
+        }
+    }
+
     /// Notes a message from the archive, and returns whether it has a number.
     pub(crate) fn fills(&mut self, payload: &[u8]) -> bool {
         self.numbered.range(payload).map(|range| self.holes.fill(range)).is_some()

@@ -20,7 +20,10 @@ impl StreamOwner {
         let is_own = |record: &Record<Payload>| self.own == Some(record.subscription) || record.payload.is_notice;
         for record in records {
             if let Some(order) = self.order.as_mut().filter(|_| !is_own(&record)) {
-                order.written(&record.payload, now_ms);
+                match record.subscription {
+                    twinfeed_dedup::SubscriptionId::NONE => order.added(&record.payload, now_ms),
+                    _ => order.written(&record.payload, now_ms),
+                }
             }
             let Payload { bytes, received_at_ns, kind, is_notice } = record.payload;
             let out = OutRecord {

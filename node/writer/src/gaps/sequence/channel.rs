@@ -72,6 +72,13 @@ impl SequenceChannel {
         rises
     }
 
+    /// Records numbers from the archive, if they directly follow the highest.
+    pub(super) fn extend(&mut self, range: SequenceRange) {
+        if !self.is_early(range) {
+            self.next = self.next.max(range.to.saturating_add(1));
+        }
+    }
+
     /// Records a message. The sequence counts as restarted once lower numbers have risen for `restart_after_ms` while the
     /// highest has not.
     pub(super) fn note(

@@ -1,0 +1,71 @@
+//! `complete` and `filled` rest on evidence: two real writers run against a venue whose archive misbehaves at random.
+//!
+//! `plan` draws the venue and the faults from a seed, `venue`, `archive` and `kafka` are the models, `cluster` and `connections`
+//! drive the writers, and `oracle` judges. `TWINFEED_SEEDS` sets the number of seeds and `TWINFEED_SEEDS_FROM` the first.
+//! `TWINFEED_SEED` runs one and prints its trace, and with `TWINFEED_FRAMES=1` also every record.
+
+#[path = "../../../../dedup/tests/simulation/agenda.rs"]
+mod agenda;
+mod archive;
+mod cluster;
+mod connections;
+mod kafka;
+mod oracle;
+mod plan;
+#[path = "../../../../dedup/tests/simulation/prng.rs"]
+mod prng;
+mod venue;
+
+use std::{env, ops::Range};
+
+use cluster::Cluster;
+use oracle::Tally;
+use plan::Mode;
+
+const SEEDS: u64 = 200;
+
+fn seeds() -> Range<u64> {
+    let setting = |name| env::var(name).ok().map(|value| value.parse::<u64>().expect("a number"));
+    let from = setting("TWINFEED_SEED").or(setting("TWINFEED_SEEDS_FROM")).unwrap_or(0);
+    from..from + setting("TWINFEED_SEED").map_or(setting("TWINFEED_SEEDS").unwrap_or(SEEDS), |_| 1)
+}
+
+fn run(mode: Mode, test: &str) {
+    let mut total = Tally::default();
+    let mut failed = Vec::new();
+    for seed in seeds() {
+        let mut cluster = Cluster::new(mode, seed);
+        cluster.run();
+        total.add(&cluster.oracle.tally);
+        if let Some(violation) = cluster.oracle.violations.first() {
+            println!("    seed {seed}: {violation} ({:?})", cluster.plan.access);
+            failed.push(seed);
+        }
+    }
+    let runs = seeds().count() as u64;
+    println!("{mode:?}: {runs} runs, {} failed: {total:?}", failed.len());
+    assert!(
+        failed.is_empty(),
+        "repeat the first failure with TWINFEED_SEED={} cargo test -p twinfeed-writer --test evidence_simulation {test} -- --nocapture",
+        failed[0]
+    );
+    if runs >= SEEDS {
+        assert!(total.complete_s > 60 * runs && total.books > runs, "too little was claimed to test anything");
+        assert!(total.filled_gaps > runs / 2 && total.written > runs, "too little was filled to test anything");
+    }
+}
+
+#[test]
+fn a_misbehaving_archive_causes_no_false_claim_and_no_duplicate() {
+    run(Mode::Misbehaving, "a_misbehaving");
+}
+
+#[test]
+fn every_gap_is_filled_once_the_archive_behaves() {
+    run(Mode::Recovering, "every_gap");
+}
+
+#[test]
+fn lost_checkpoints_and_wrong_clocks_never_make_a_lost_message_complete() {
+    run(Mode::LosingEvidence, "lost_checkpoints");
+}
