@@ -335,9 +335,10 @@ impl Filler {
         if job.needs_survey {
             let survey = Survey::new(self.tracker.classifier.clone(), job.bounds);
             let from_ms = job.bounds.from_ms.saturating_sub(self.rules.margin_ms + EARLY_ANSWER_MS);
+            let offsets = job.before.as_ref().map(|positions| positions.offsets.clone());
             let look_back = if job.before.is_some() { 0 } else { SURVEY_LOOK_BACK };
             self.read_topic(
-                TopicScan { look_back, ..TopicScan::new(from_ms, None, Goal::Survey(Box::new(survey))) },
+                TopicScan { look_back, ..TopicScan::new(from_ms, offsets, Goal::Survey(Box::new(survey))) },
                 context,
             );
             round.stage = Stage::Surveying;

@@ -164,7 +164,7 @@ fn oldest_first<'a>(
     sorted.sort_by_key(|(index, item)| {
         (item.place.0, signed(item.place.1 as usize, of_pages), signed(*index, in_page.or(likely)))
     });
-    (sorted.into_iter().map(|(_, item)| item).collect(), [in_page.is_some(), of_pages.is_some() || has_one_page])
+    (sorted.into_iter().map(|(_, item)| item).collect(), [in_page.is_some(), in_part.is_some() || has_one_page])
 }
 
 #[cfg(test)]

@@ -178,15 +178,19 @@ impl Expectation<'_> {
         };
         // An archive may exclude the cursor that a request names.
         let cursor = part.before.kinds.iter().filter(|it| self.is_archived(it.kind));
-        let cursor = cursor
-            .filter_map(|it| Some((it.newest()?.record, it.earlier_cursor.as_ref().or(it.newest()?.cursor.as_ref())?)));
+        let cursor = cursor.filter_map(|it| {
+            let last = it.newest()?;
+            let preceding =
+                || super::windows::preceding_cursor(last.cursor.as_ref()?).filter(|_| part.widenings[0] > 0);
+            Some((last.record, it.earlier_cursor.clone().or_else(preceding).or_else(|| last.cursor.clone())?))
+        });
         let latest = || self.tracker.latest.symbols.get("")?.kinds.iter().find_map(|it| it.newest()?.cursor.clone());
         let to_cursor =
             after.and_then(|(anchor, _)| latest().filter(|_| part.widenings[1] > 0).or(anchor.cursor.clone()));
         Window {
             from_ms: start.map_or(bounds.from_ms, |anchor| anchor.at_ms.min(bounds.from_ms)).saturating_sub(early_ms),
             to_ms,
-            cursor: cursor.max().map(|(_, cursor)| cursor.clone()),
+            cursor: cursor.max().map(|(_, cursor)| cursor),
             to_cursor,
         }
     }
@@ -251,13 +255,16 @@ impl Job {
                     continue;
                 };
                 part.after.insert(position.kind, after);
-                let is_archived =
-                    tracker.classifier.knows_archived() || tracker.latest.archived_kinds.contains(&position.kind);
-                if part.state == PartState::AwaitsArchive && is_archived {
-                    part.state = PartState::Due;
-                }
             }
         }
+    }
+
+    /// Returns whether a symbol may have had its first record of a kind between the stored positions and the gap.
+    pub(super) fn may_lack_records(&self, tracker: &Tracker) -> bool {
+        self.parts.iter().any(|(symbol, part)| {
+            let mut kinds = tracker.latest.symbols.get(symbol).into_iter().flat_map(|it| &it.kinds);
+            kinds.any(|it| part.before.kinds.iter().all(|known| known.kind != it.kind))
+        })
     }
 
     pub(super) fn surveyed(&mut self, survey: Survey, tracker: &Tracker) {
@@ -274,7 +281,7 @@ impl Job {
         }
         self.known = survey.known;
         for (symbol, position) in survey.before {
-            let Some(part) = self.parts.get_mut(&symbol).filter(|_| self.before.is_none()) else { continue };
+            let Some(part) = self.parts.get_mut(&symbol) else { continue };
             let unknown =
                 position.kinds.into_iter().filter(|it| part.before.kinds.iter().all(|known| known.kind != it.kind));
             let unknown: Vec<KindPosition> = unknown.collect();
@@ -292,9 +299,10 @@ impl Job {
     pub(super) fn is_archived(&self, expectation: Expectation<'_>) -> bool {
         let is_manual = matches!(self.purpose, Purpose::Manual(_)) && self.gaps.is_empty();
         let delay_ms = if is_manual { 0 } else { ARCHIVE_DELAY_MS_MAX };
+        let mut open = self.parts.values().filter(|part| part.state != PartState::Unconfirmed);
         self.has_passed
             || expectation.wall_ms >= self.bounds.to_ms.saturating_add(delay_ms)
-                && self.parts.values().all(|part| expectation.after(part, self.bounds).is_empty())
+                && open.all(|part| expectation.after(part, self.bounds).is_empty())
     }
 
     /// Returns the parts to try now. Those with a record after the gap come first, because they show the archive's delay.
@@ -303,7 +311,7 @@ impl Job {
         let is_archived = awaits && self.is_archived(expectation);
         let is_due = |part: &Part| match part.state {
             PartState::Due => part.due_ms <= now_ms,
-            PartState::AwaitsArchive => is_archived,
+            PartState::AwaitsArchive => is_archived || !expectation.after(part, self.bounds).is_empty(),
             PartState::Verified | PartState::Unconfirmed => false,
         };
         let mut due: Vec<(&Symbol, &Part)> = self.parts.iter().filter(|(_, part)| is_due(part)).collect();

@@ -82,12 +82,16 @@ impl Pages {
         let new = without(items.clone(), self.previous.iter().map(|item| item.digest));
         let number = |item: Option<&ArchiveItem>| item?.page_value.as_ref()?.parse::<i128>().ok();
         if let Some(last) = number(self.previous.last()).filter(|_| new.len() == count) {
-            if self.step_back != 0 {
-                return Err("sent a page that shares no item with the one before".to_owned());
-            }
             let is_descending =
                 number(self.previous.first()) > Some(last) || number(items.first()).is_some_and(|it| it < last);
-            self.step_back = if is_descending { 1 } else { -1 };
+            // Items with one value, and an empty page after them, do not show the direction, so both are tried.
+            let may_descend = items.is_empty() && number(self.previous.first()) == Some(last);
+            self.step_back = match self.step_back {
+                0 if !is_descending => -1,
+                0 => 1,
+                -1 if may_descend => 1,
+                _ => return Err("sent a page that shares no item with the one before".to_owned()),
+            };
             return Ok(Some((last + self.step_back).to_string()));
         }
         let is_full = count >= self.longest.max(LIMIT_MIN);

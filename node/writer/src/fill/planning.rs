@@ -93,7 +93,8 @@ impl Filler {
             self.add_parts(&mut job, &gap.record, context);
         }
         let is_late = wall_ms > bounds.to_ms.saturating_add(self.rules.margin_ms + SOON_MS);
-        job.needs_survey = purpose == Purpose::Gaps && (job.before.is_none() || is_late);
+        job.needs_survey =
+            purpose == Purpose::Gaps && (job.before.is_none() || is_late || job.may_lack_records(&self.tracker));
         Some(job)
     }
 
@@ -165,7 +166,7 @@ impl Filler {
             }
             job.refresh(&self.tracker);
             let lacks_first = job.parts.values().flat_map(|part| part.after.values()).any(|(_, is_first)| !is_first);
-            job.needs_survey = job.before.is_none() || lacks_first;
+            job.needs_survey = job.before.is_none() || lacks_first || job.may_lack_records(&self.tracker);
             Some(job)
         })
     }

@@ -101,7 +101,7 @@ impl WindowFetch {
     /// Takes a refusal. Returns false unless a shorter range of cursors may succeed. If the shortest is refused too, the length
     /// was not the cause, and the limit is forgotten.
     pub(super) fn refused(&mut self, limits: &mut Limits) -> bool {
-        let Some((from, to, _)) = self.parts.last().and_then(cursor_range) else { return false };
+        let Some((from, to)) = self.parts.last().and_then(cursor_range) else { return false };
         limits.cursor_span = Some((to - from) / 2).filter(|span| *span > 0);
         self.begin_part();
         limits.cursor_span.is_some()
@@ -167,7 +167,7 @@ impl WindowFetch {
         let has_both_cursors = rules.addressing == Addressing::Cursor && rules.has_end;
         let halves = match cursor_range(&part) {
             _ if !rules.has_end || self.divisions >= DIVISIONS_MAX => None,
-            Some((from, to, _)) if has_both_cursors => divide_at_cursor(&part, (to - from) / 2),
+            Some((from, to)) if has_both_cursors => divide_at_cursor(&part, (to - from) / 2),
             _ if rules.addressing == Addressing::Period
                 && part.to_ms.saturating_sub(part.from_ms) > rules.time_unit_ms =>
             {
@@ -239,18 +239,30 @@ fn divide_at_time(part: &Window, at_ms: u64) -> [Window; 2] {
 
 /// Divides a range of cursors after `span`, if it is longer.
 fn divide_at_cursor(part: &Window, span: u128) -> Option<[Window; 2]> {
-    let (from, _, is_hex) = cursor_range(part).filter(|(from, to, _)| span > 0 && to - from > span)?;
-    let at = Some(if is_hex { format!("{:#x}", from + span) } else { (from + span).to_string() });
+    let (from, _) = cursor_range(part).filter(|(from, to)| span > 0 && to - from > span)?;
+    let at = Some(cursor_like(part.cursor.as_deref()?, from + span));
     Some([Window { to_cursor: at.clone(), ..part.clone() }, Window { cursor: at, ..part.clone() }])
 }
 
-/// Returns the cursors at both ends if they are numbers, and whether they are hexadecimal.
-fn cursor_range(part: &Window) -> Option<(u128, u128, bool)> {
-    let number = |text: &str| match text.strip_prefix("0x") {
+/// Returns the cursors at both ends if they are numbers.
+fn cursor_range(part: &Window) -> Option<(u128, u128)> {
+    Some((cursor_number(part.cursor.as_deref()?)?, cursor_number(part.to_cursor.as_deref()?)?))
+        .filter(|(from, to)| from <= to)
+}
+
+/// Returns the cursor before this one, if it is a number.
+pub(super) fn preceding_cursor(cursor: &str) -> Option<String> {
+    Some(cursor_like(cursor, cursor_number(cursor)?.checked_sub(1)?))
+}
+
+fn cursor_number(cursor: &str) -> Option<u128> {
+    match cursor.strip_prefix("0x") {
         Some(digits) => u128::from_str_radix(digits, 16).ok(),
-        None => text.parse().ok(),
-    };
-    let from = part.cursor.as_deref()?;
-    Some((number(from)?, number(part.to_cursor.as_deref()?)?, from.starts_with("0x")))
-        .filter(|(from, to, _)| from <= to)
+        None => cursor.parse().ok(),
+    }
+}
+
+/// Writes a number in the base of another cursor.
+fn cursor_like(other: &str, number: u128) -> String {
+    if other.starts_with("0x") { format!("{number:#x}") } else { number.to_string() }
 }

@@ -12,6 +12,10 @@ use crate::{
     venue::{Message, Venue, symbol_named},
 };
 
+/// A fill that has failed waits for longer than this before its next attempt.
+const REPEAT_MS_MAX: u64 = 1_000;
+const OUTAGE_PAUSE_MS_MAX: u64 = 8_000;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Whim {
     None,
@@ -35,6 +39,13 @@ pub(crate) struct Archive {
     pub(crate) denials: HashMap<usize, u32>,
     /// The messages that an answer has lacked between two that it had.
     pub(crate) skipped: BTreeSet<usize>,
+    /// The messages that two answers in a row to the same request have lacked. Only the parts of a divided request are repeated
+    /// at once. They share no item, so these messages are missing from the middle of the whole answer.
+    denied_in_a_part: BTreeSet<usize>,
+    /// The first request of the present answer, and when its last page was asked for.
+    asked: Option<(ArchiveRequest, u64)>,
+    /// What the previous answer has lacked, if it was one to the same request.
+    lacked: Vec<usize>,
     /// What the first request of the present answer covers, and what its pages have had.
     covered: Vec<usize>,
     sent: BTreeSet<usize>,
@@ -66,13 +77,20 @@ impl Archive {
         let error =
             |reason: &str, concerns_all| FetchError { reason: reason.to_owned(), concerns_all, retry_after_ms: None };
         let (mut from, mut to) = bounds(request, plan);
+        let asked_ms = self.asked.as_mut().map(|(_, at_ms)| std::mem::replace(at_ms, now_ms));
         if let Whim::Error { concerns_all } = whim {
+            // The pause after an error does not end a series.
+            self.asked.iter_mut().for_each(|(_, at_ms)| *at_ms += if concerns_all { OUTAGE_PAUSE_MS_MAX } else { 0 });
             return Err(error("HTTP 500", concerns_all));
         }
         if plan.access.addressing == Addressing::Cursor && to.saturating_sub(from) > plan.blocks_max {
             return Err(error("HTTP 400: too many blocks", false));
         }
         if request.page.is_none() {
+            let is_repeat = self.asked.replace((request.clone(), now_ms)).is_some_and(|(last, _)| last == *request)
+                && asked_ms.is_some_and(|at_ms| now_ms < at_ms + REPEAT_MS_MAX);
+            self.denied_in_a_part.extend(self.lacked.iter().filter(|it| !self.sent.contains(it)));
+            self.lacked = self.covered.iter().filter(|it| is_repeat && !self.sent.contains(it)).copied().collect();
             self.covered = select(request, (from, to), u64::MAX, plan, venue);
             self.covered.iter().for_each(|index| *self.denials.entry(*index).or_default() += 1);
             self.sent.clear();
@@ -110,6 +128,10 @@ impl Archive {
         let first_page = if plan.access.paging == PageOrder::Numbered { "1" } else { "" };
         let page = request.page.clone().unwrap_or_else(|| first_page.to_owned());
         Ok(ArchivePage { items: items.iter().map(item).collect(), page, next, ..ArchivePage::default() })
+    }
+
+    pub(crate) fn is_denied_in_a_part(&self, index: usize) -> bool {
+        self.denied_in_a_part.contains(&index) || self.lacked.contains(&index) && !self.sent.contains(&index)
     }
 
     fn note_sent(&mut self, items: &[usize]) {

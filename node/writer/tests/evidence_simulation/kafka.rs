@@ -70,6 +70,10 @@ impl Kafka {
         self.starts[partition] = self.ends[partition];
     }
 
+    pub(crate) fn has_removed(&self, payload: &[u8]) -> bool {
+        self.records.iter().any(|it| it.offset < self.starts[it.partition] && it.record.payload == payload)
+    }
+
     fn retained(&self) -> impl DoubleEndedIterator<Item = &Stored> {
         self.records.iter().filter(|it| it.offset >= self.starts[it.partition])
     }

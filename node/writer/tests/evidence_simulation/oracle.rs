@@ -120,7 +120,10 @@ impl Cluster {
                 self.violate(format!("a book precedes an update that it contains: {}", text()));
             }
         }
-        if earlier.is_some_and(|was_delivered| !was_delivered || !is_delivered) {
+        // Only the records' own times say what retention has removed, so with wrong clocks a fill may write that again.
+        let may_be_removed =
+            earlier.is_some() && self.plan.mode == Mode::LosingEvidence && self.kafka.has_removed(payload);
+        if !may_be_removed && earlier.is_some_and(|was_delivered| !was_delivered || !is_delivered) {
             self.violate(format!("a fill has caused a duplicate: {}", text()));
         }
     }
@@ -135,7 +138,8 @@ impl Cluster {
 
     /// Returns whether the first exception applies: the archive has left an unnumbered message out of the middle of an answer.
     fn is_skipped(&self, index: usize) -> bool {
-        self.plan.distinct != Distinct::Numbered && self.archive.skipped.contains(&index)
+        self.plan.distinct != Distinct::Numbered
+            && (self.archive.skipped.contains(&index) || self.archive.is_denied_in_a_part(index))
     }
 
     /// Returns whether the second exception applies: the archive has denied a message twice, and on one side of it the topic has
