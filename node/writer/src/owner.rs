@@ -323,6 +323,7 @@ impl StreamOwner {
             RelayItem::AllSent { .. } | RelayItem::Marks(_) if self.has_local_secondary => {}
             RelayItem::Marks(marks) => {
                 if let Some(standby) = &mut self.standby {
+                    standby.refusals.learn(&marks.accepted_ago_ms, now_ms);
                     standby.refusals.update(&marks.refused, now_ms);
                     marks.marks(now_ms).for_each(|mark| standby.marks.note(mark));
                 }

@@ -26,7 +26,7 @@ impl Part {
     fn after_verdict(&self, verdict: &Verdict, was_archived: bool) -> (PartState, u32) {
         let denials = if verdict.missing.is_empty() { self.denials + 1 } else { 1 };
         match verdict.is_open {
-            _ if verdict.problem.is_some() => (PartState::Due, self.denials),
+            _ if verdict.problem.is_some() => (PartState::Due, 0),
             [false, false] => (PartState::Verified, 0),
             [_, true] if !was_archived => (PartState::AwaitsArchive, 0),
             _ if denials < DENIALS_MIN => (PartState::Due, denials),

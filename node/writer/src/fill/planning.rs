@@ -84,7 +84,10 @@ impl Filler {
             to_ms = if is_near { to_ms.max(gap.record.to_ms) } else { to_ms };
             is_near
         });
-        due.truncate(TOGETHER_MAX);
+        // A gap that may have no cursor before it must not keep later ones open.
+        let mut kinds = first.before.iter().flat_map(|it| it.symbols.values()).flat_map(|it| &it.kinds);
+        let has_cursor = kinds.any(|it| it.newest().is_some_and(|last| last.cursor.is_some()));
+        due.truncate(if has_cursor || self.rules.addressing != Addressing::Cursor { TOGETHER_MAX } else { 1 });
         let bounds = due.iter().map(|(_, gap)| Bounds::of(&gap.record)).reduce(Bounds::including)?;
         let purpose = if self.is_own_hole(first) { Purpose::OwnHoles } else { Purpose::Gaps };
         let mut job = Job::new(due.iter().map(|(id, _)| *id).collect(), purpose, bounds, first.before.clone());

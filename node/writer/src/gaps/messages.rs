@@ -24,6 +24,9 @@ pub(crate) struct StandbyMarks {
     /// The symbols that the server refuses on its connection.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) refused: Vec<Symbol>,
+    /// The symbols that it has recently accepted after a refusal, and how long ago. A new owner has not seen those refusals.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) accepted_ago_ms: Vec<(Symbol, u64)>,
 }
 
 impl StandbyMarks {

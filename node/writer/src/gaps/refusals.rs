@@ -11,6 +11,8 @@ use crate::history::Symbol;
 /// A gap that goes on is reported in parts, each as long as the gap so far, within these bounds.
 const PART_MS_MIN: u64 = 5_000;
 const PART_MS_MAX: u64 = 60_000;
+/// A standby names a refusal for this long after its end.
+const RECENT_MS: u64 = 10 * PART_MS_MAX;
 
 /// The symbols that one connection's server has refused. Times are on the writer's clock.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +27,21 @@ impl Refusals {
         let accepted_ms = now_ms + Confirmation::Acknowledged.allowance_ms();
         self.effective_ms.values_mut().for_each(|at_ms| *at_ms = accepted_ms.min(*at_ms));
         self.effective_ms.extend(refused.iter().map(|symbol| (symbol.clone(), u64::MAX)));
+    }
+
+    /// Returns the symbols whose refusals have recently ended, and how long ago.
+    pub(crate) fn accepted_ago_ms(&self, now_ms: u64) -> Vec<(Symbol, u64)> {
+        let ago_ms = |effective_ms: u64| (now_ms + Confirmation::Acknowledged.allowance_ms()).checked_sub(effective_ms);
+        let ended = self.effective_ms.iter().filter_map(|(symbol, at_ms)| Some((symbol.clone(), ago_ms(*at_ms)?)));
+        ended.filter(|(_, ago_ms)| *ago_ms < RECENT_MS).collect()
+    }
+
+    /// Notes the result of another node's [`Self::accepted_ago_ms`].
+    pub(crate) fn learn(&mut self, accepted: &[(Symbol, u64)], now_ms: u64) {
+        for (symbol, ago_ms) in accepted {
+            let effective_ms = (now_ms + Confirmation::Acknowledged.allowance_ms()).saturating_sub(*ago_ms);
+            self.effective_ms.entry(symbol.clone()).or_insert(effective_ms);
+        }
     }
 
     /// Returns the symbols that the connection lacked at this time, or has lacked since.

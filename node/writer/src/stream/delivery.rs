@@ -28,7 +28,7 @@ impl WriterStream {
         merge.inspect(INSPECTOR);
         self.prepare_ledger(&mut merge);
         let mut owner = StreamOwner::new(epoch, &self.settings, merge, found.offsets, found.payload_bytes_max);
-        self.begin_history(&mut owner, history, Some(through_ms), now);
+        self.begin_history(&mut owner, *history, Some(through_ms), now);
         let through_ms = owner.clock.inherit(through_ms, now);
         owner.merge.continue_from(through_ms, false, through_ms);
         self.numbers = None;

@@ -72,7 +72,11 @@ impl WriterStream {
             StreamPhase::Standby(standby) if self.has_marks => {
                 let marks = standby.next_marks(now.ms())?;
                 let refused = self.refusals.since(u64::MAX - 1).cloned().collect();
-                Some(messages::encode(&StandbyMarks { refused, ..marks }))
+                Some(messages::encode(&StandbyMarks {
+                    refused,
+                    accepted_ago_ms: self.refusals.accepted_ago_ms(now.ms()),
+                    ..marks
+                }))
             }
             _ => None,
         }

@@ -49,7 +49,7 @@ pub(crate) struct InitPhase {
     pub(crate) complete_through_ms: Option<u64>,
     /// The topic has times that are ahead of this node's clock.
     pub(crate) is_clock_doubtful: bool,
-    pub(crate) history: HistoryStart,
+    pub(crate) history: Box<HistoryStart>,
 }
 
 impl InitPhase {
@@ -65,7 +65,7 @@ impl InitPhase {
             is_reconciled: false,
             complete_through_ms: None,
             is_clock_doubtful: false,
-            history: HistoryStart::default(),
+            history: Box::default(),
         }
     }
 }

@@ -118,12 +118,12 @@ impl WriterStream {
             discarded_at_ms,
             lacking,
             complete_through_ms: owner_ledger.complete_through_ms,
-            history: HistoryStart {
+            history: Box::new(HistoryStart {
                 unrecorded_since_ms: owner_ledger.unrecorded_since_ms,
                 unbroken_since_ms: owner_ledger.unbroken_since_ms,
                 is_seamless: redundant,
                 ..HistoryStart::default()
-            },
+            }),
             ..InitPhase::new(epoch, retention, tail_from)
         }
     }

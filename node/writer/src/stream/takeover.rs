@@ -163,7 +163,7 @@ impl WriterStream {
             owner.own_mark(mark, now.ms());
         }
         owner.merge.report_open_gap(now.ms());
-        self.begin_history(&mut owner, history, inherited_ms, now);
+        self.begin_history(&mut owner, *history, inherited_ms, now);
         if let Some(at_ms) = self.marks.alive_ms {
             owner.own_mark(Mark::Alive { at_ms }, now.ms());
         }

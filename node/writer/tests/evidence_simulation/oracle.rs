@@ -152,7 +152,7 @@ impl Cluster {
             let is_comparable = message.is_trade && (is_one_part || message.symbol == messages[index].symbol);
             is_comparable && self.oracle.written.get(other) == Some(&true)
         };
-        let before = (0..index).rev().find(is_record);
+        let before = (0..index).rev().find(is_record).filter(|it| !self.kafka.has_removed(&messages[*it].payload));
         let after = (index..messages.len()).find(is_record);
         let after = after.filter(|after| messages[*after].sent_ms + recent_ms < START_MS + self.now_ms);
         self.archive.denials.get(&index).is_some_and(|count| *count >= 2) && (before.is_none() || after.is_none())
