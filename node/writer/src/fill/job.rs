@@ -182,17 +182,16 @@ impl Expectation<'_> {
             let last = it.newest()?;
             let preceding =
                 || super::windows::preceding_cursor(last.cursor.as_ref()?).filter(|_| part.widenings[0] > 0);
-            Some((last.record, it.earlier_cursor.clone().or_else(preceding).or_else(|| last.cursor.clone())?))
+            let cursor = it.earlier_cursor.clone().or_else(preceding).or_else(|| last.cursor.clone())?;
+            Some((last.record, cursor, it.earlier_cursor_ms.unwrap_or(last.at_ms)))
         });
+        // The answer begins at the cursor, however old that is, so the topic must be compared from there.
+        let (cursor, cursor_ms) = cursor.max().map_or((None, u64::MAX), |(_, cursor, at_ms)| (Some(cursor), at_ms));
+        let from_ms = start.map_or(u64::MAX, |anchor| anchor.at_ms).min(bounds.from_ms).min(cursor_ms);
         let latest = || self.tracker.latest.symbols.get("")?.kinds.iter().find_map(|it| it.newest()?.cursor.clone());
         let to_cursor =
             after.and_then(|(anchor, _)| latest().filter(|_| part.widenings[1] > 0).or(anchor.cursor.clone()));
-        Window {
-            from_ms: start.map_or(bounds.from_ms, |anchor| anchor.at_ms.min(bounds.from_ms)).saturating_sub(early_ms),
-            to_ms,
-            cursor: cursor.max().map(|(_, cursor)| cursor),
-            to_cursor,
-        }
+        Window { from_ms: from_ms.saturating_sub(early_ms), to_ms, cursor, to_cursor }
     }
 }
 

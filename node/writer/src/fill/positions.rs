@@ -47,6 +47,7 @@ impl SymbolPosition {
         let previous_ms = previous.map_or(0, |previous| previous.at_ms);
         if let Some(previous) = previous.filter(|previous| previous.cursor != anchor.cursor) {
             position.earlier_cursor.clone_from(&previous.cursor);
+            position.earlier_cursor_ms = Some(previous.at_ms);
         }
         if anchor.at_ms >= previous_ms + SILENCE_MS_MIN {
             position.resumed = Some((previous_ms, anchor.clone()));

@@ -75,7 +75,9 @@ impl Judge<'_> {
         let positions = self.job.before.as_deref().into_iter().chain([&self.expectation.tracker.latest]);
         // A filled message that has no symbol of its own is listed for the whole feed.
         let lists = positions.flat_map(|it| [&**symbol, ""].into_iter().filter_map(|name| it.symbols.get(name)));
-        let mut filled: Vec<_> = lists.flat_map(|position| position.filled.iter().copied()).collect();
+        // The latest list is cleared at the symbol's next record, which may have arrived since the part began.
+        let mut filled: Vec<_> =
+            lists.chain([&part.before]).flat_map(|position| position.filled.iter().copied()).collect();
         filled.sort_unstable();
         filled.dedup();
         let evidence = Evidence {
@@ -132,8 +134,10 @@ impl Judge<'_> {
     fn anchor_ms(&self, part: &Part) -> u64 {
         let positions = self.job.before.as_deref().unwrap_or(&self.expectation.tracker.latest);
         let last = part.before.kinds.first().and_then(|it| it.newest());
-        let inexact = last.filter(|last| !part.is_exact || last.at_ms < positions.exact_since_ms);
-        inexact.map_or(u64::MAX, |last| last.at_ms).min(self.stored_ms())
+        let from_ms = last.map_or(self.job.bounds.from_ms, |last| last.at_ms);
+        // Records that the positions have missed can lie before their offsets.
+        let is_exact = part.is_exact && from_ms >= positions.exact_since_ms;
+        if is_exact { self.stored_ms() } else { from_ms.min(self.stored_ms().saturating_sub(1)) }
     }
 
     /// Returns whether the topic still has the records from this time on.

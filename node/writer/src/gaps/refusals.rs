@@ -120,8 +120,13 @@ impl SymbolLedger {
                 return is_kept || claim.through_ms < through_ms;
             }
             let begins_ms = connections.iter().map(|it| it.begins_ms(symbol)).min().unwrap_or(u64::MAX);
-            // Once no connection lacks the symbol, the stream's own ledger accounts for the rest.
-            let to_ms = if is_lacked { begins_ms.min(now_ms) } else { through_ms };
+            // Once no connection lacks the symbol, the stream's own ledger accounts for the rest. But that may still advance on the
+            // word of a connection that has just ended.
+            let to_ms = match claim.open_since_ms {
+                _ if is_lacked => begins_ms.min(now_ms),
+                Some(_) => through_ms.max(now_ms),
+                None => through_ms,
+            };
             let since_ms = *claim.open_since_ms.get_or_insert(claim.through_ms);
             let part_ms = (claim.through_ms - since_ms).clamp(PART_MS_MIN, PART_MS_MAX);
             if to_ms > claim.through_ms && (!is_lacked || to_ms == begins_ms || to_ms >= claim.through_ms + part_ms) {

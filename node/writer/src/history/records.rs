@@ -249,6 +249,9 @@ pub struct KindPosition {
     /// The last cursor that differs from that of the last record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earlier_cursor: Option<String>,
+    /// The receive time of the record that had it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_cursor_ms: Option<u64>,
     /// The latest record that followed a silence, and when that silence began.
     #[serde(skip)]
     pub(crate) resumed: Option<(u64, Anchor)>,
@@ -292,7 +295,7 @@ mod tests {
     fn golden_records() {
         let checkpoint = r#"{"connector":"c","epoch":7,"part":1,"at_ms":90,"clock_ahead_ms":0,"complete":[[10,20],[30,80]],"withdrawn":[[2,4]],"through_ms":80,"interrupted":true,"began_ms":10,"searched_until_ms":10,"records":5,"start_offsets":{"t":{"0":0}},"end_offsets":{"t":{"0":9}},"gap_count":1,"flagged":[{"from_ms":20,"to_ms":30,"cause":"not_subscribed"}],"unflagged":[{"from_ms":2,"to_ms":4,"cause":"symbol_refused"}],"last_records":[{"cursor":"c9","record":[7,5],"fingerprint":"000000000000000000000000000000ff","subscription":3,"index":5}],"has_positions":true}"#;
         let gap = r#"{"from_ms":20,"to_ms":30,"cause":"missing_numbers","symbols":["A"],"numbers":{"A":[[5,8]]},"after_record":[7,2],"offsets":{"t":{"0":4}},"revision":3,"filled":true,"covers":"all","verified":["A"],"unconfirmed":["B"],"written":3,"problem":"late","has_books":true,"books_valid_ms":35}"#;
-        let positions = r#"{"at_ms":19,"record":[7,2],"offsets":{"t":{"0":3}},"exact_since_ms":0,"archived_kinds":["00000000000000000000000000000011"],"symbols":{"A":{"kinds":[{"kind":"00000000000000000000000000000011","last":[{"at_ms":19,"record":[7,2],"fingerprint":"000000000000000000000000000000fe","number":4,"cursor":"c4"}],"earlier_cursor":"c3"}],"filled":["000000000000000000000000000000fd"],"has_more_filled":true}}}"#;
+        let positions = r#"{"at_ms":19,"record":[7,2],"offsets":{"t":{"0":3}},"exact_since_ms":0,"archived_kinds":["00000000000000000000000000000011"],"symbols":{"A":{"kinds":[{"kind":"00000000000000000000000000000011","last":[{"at_ms":19,"record":[7,2],"fingerprint":"000000000000000000000000000000fe","number":4,"cursor":"c4"}],"earlier_cursor":"c3","earlier_cursor_ms":12}],"filled":["000000000000000000000000000000fd"],"has_more_filled":true}}}"#;
         for (key, text) in
             [("checkpoint/7/1", checkpoint), ("gap/20-30/missing_numbers", gap), ("positions", positions)]
         {
