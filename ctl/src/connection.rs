@@ -168,6 +168,27 @@ impl Connection {
         })
     }
 
+    /// Adds to the last response: asks the node that gave it, once, and for its own state, so that no quorum is awaited.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`] if no node has responded, [`Error::Refused`] with its error status, [`Error::TimedOut`].
+    pub(crate) async fn follow_up<Q: Clone, R>(
+        &self,
+        deadline: Duration,
+        message: Q,
+        send: impl AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
+    ) -> Result<R, Error> {
+        let Some((index, channel)) = self.preferred.clone() else {
+            return Err(Error::Unreachable { tried: Vec::new(), hints: Vec::new() });
+        };
+        let mut request = self.request(&message, Instant::now() + deadline);
+        request.metadata_mut().insert(STALE, MetadataValue::from_static("true"));
+        match tokio::time::timeout(deadline, send(channel, request)).await {
+            Ok(answer) => answer.map(Response::into_inner).map_err(|it| self.endpoints[index].error(&it, deadline)),
+            Err(_) => Err(Error::TimedOut { what: no_response(deadline), hints: Vec::new() }),
+        }
+    }
+
     async fn attempts<Q: Clone, R>(
         &mut self,
         deadline: Duration,

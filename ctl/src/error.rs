@@ -191,6 +191,11 @@ impl Error {
         matches!(self, Self::Refused(refusal) if refusal.reason == reason)
     }
 
+    /// Returns true if the node is too old for the method. A node denies such a call, and a proxy may call it unimplemented.
+    pub(crate) fn is_unknown_method(&self) -> bool {
+        self.has_reason("METHOD_UNLISTED") || self.code() == Some(Code::Unimplemented)
+    }
+
     /// Returns true if the error is transient, so that a retry may succeed.
     pub(crate) fn is_transient(&self) -> bool {
         matches!(self, Self::Unreachable { .. }) || self.code() == Some(Code::Unavailable)

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 use twinfeed_proto::admin::{
-    CompareConnectorResponse, ComparedLine, Connector, ConnectorStatus, CoveragePeriod, Event,
-    FailoverConnectorResponse, FillProgress, GetCoverageResponse, GetStatusResponse, Member, RecordPosition,
-    SamplePair, StreamHistory, Subscription, Task, Token, UpgradeClusterResponse, WhoAmIResponse,
+    CompareConnectorResponse, ComparedLine, Connector, ConnectorStatus, Event, ExamineCoverageResponse, ExaminedPeriod,
+    FailoverConnectorResponse, FillProgress, GetStatusResponse, Member, RecordPosition, SamplePair, StreamHistory,
+    Subscription, Task, Token, UpgradeClusterResponse, WhoAmIResponse,
 };
 
 use crate::text::rfc3339;
@@ -86,11 +86,10 @@ fn status(s: &ConnectorStatus) -> Value {
         "tasks": s.tasks.iter().map(task).collect::<Vec<_>>(),
         "lag": s.lag.map(|lag| lag.to_string()),
         "waiting": s.waiting,
-        "history": s.history.as_ref().map(history),
     })
 }
 
-fn history(h: &StreamHistory) -> Value {
+pub(crate) fn history(h: &StreamHistory) -> Value {
     let fill = |f: &FillProgress| {
         json!({
             "startTime": moment(f.start_time.as_ref()),
@@ -241,10 +240,10 @@ pub(crate) fn failover(f: &FailoverConnectorResponse) -> Value {
     })
 }
 
-pub(crate) fn coverage(name: &str, c: &GetCoverageResponse) -> Value {
+pub(crate) fn coverage(name: &str, c: &ExamineCoverageResponse) -> Value {
     let position =
         |p: &RecordPosition| json!({ "topic": p.topic, "partition": p.partition, "offset": p.offset.to_string() });
-    let period = |p: &CoveragePeriod| {
+    let period = |p: &ExaminedPeriod| {
         json!({
             "state": p.state().as_str_name(),
             "startTime": moment(p.start_time.as_ref()),

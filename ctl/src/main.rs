@@ -17,6 +17,7 @@ mod connection;
 mod contexts;
 mod definitions;
 mod error;
+mod histories;
 mod invocation;
 mod json;
 mod market;

@@ -12,10 +12,11 @@ use tonic::{
 };
 use twinfeed_proto::admin::{
     Connector, CreateConnectorRequest, DeleteConnectorRequest, DrainNodeRequest, Event, FailoverConnectorRequest,
-    FailoverConnectorResponse, GetConnectorRequest, GetStatusRequest, GetStatusResponse, PauseConnectorRequest,
-    RemoveNodeRequest, RestartConnectorRequest, ResumeConnectorRequest, StopConnectorRequest, StreamEventsRequest,
-    TargetState, UndrainNodeRequest, UpdateConnectorRequest, cluster_service_client::ClusterServiceClient,
-    connector_service_client::ConnectorServiceClient,
+    FailoverConnectorResponse, GetConnectorRequest, GetStatusRequest, GetStatusResponse, ListStreamHistoriesRequest,
+    PauseConnectorRequest, RemoveNodeRequest, RestartConnectorRequest, ResumeConnectorRequest, StopConnectorRequest,
+    StreamEventsRequest, StreamHistory, TargetState, UndrainNodeRequest, UpdateConnectorRequest,
+    cluster_service_client::ClusterServiceClient, connector_service_client::ConnectorServiceClient,
+    history_service_client::HistoryServiceClient,
 };
 
 use super::keys::{BearerToken, Caller};
@@ -111,6 +112,15 @@ impl Admin {
 
     pub fn connector(&self, name: &str) -> Result<Connector> {
         self.call(Duration::from_secs(3), |channel| get_connector(channel, name))
+    }
+
+    /// Returns the connector's open gaps, fill and checkpoint problem, if it has anything to report.
+    pub fn history(&self, name: &str) -> Result<Option<StreamHistory>> {
+        self.call(Duration::from_secs(3), |channel| async {
+            let request = ListStreamHistoriesRequest { name: name.to_owned() };
+            let listed = HistoryServiceClient::new(channel).list_stream_histories(request).await?;
+            Ok(listed.into_inner().histories.remove(name))
+        })
     }
 
     /// Returns the connector as seen by the node at this address.

@@ -444,7 +444,7 @@ fn fill_fails(fixture: &mut AlertFixture) -> Result<()> {
     fixture.reaches(ARCHIVED, |status| status.state() == ConnectorState::Stopped)?;
     fixture.seconds(2);
     fixture.cluster.admin.resume(ARCHIVED)?;
-    fixture.reaches(ARCHIVED, |status| status.history.iter().flat_map(|history| &history.fill).any(|fill| fill.stuck))
+    wait_for("a stuck fill", STEP_MAX, || fixture.cluster.admin.history(ARCHIVED).ok()??.fill?.stuck.then_some(()))
 }
 
 fn delete_archived(fixture: &mut AlertFixture) -> Result<()> {

@@ -197,7 +197,7 @@ impl Recorded {
     /// Waits until the status has a history that satisfies a condition.
     pub(crate) fn wait_history(&self, cluster: &TestCluster, what: &str, holds: impl Fn(&StreamHistory) -> bool) {
         let what = format!("{what} in the status of {}", self.name);
-        cluster.wait_status(&self.name, &what, |status| status.history.as_ref().is_some_and(&holds));
+        cluster.wait(&what, || cluster.admin.history(&self.name).ok()?.filter(&holds));
     }
 
     /// Waits until the status says that the fill is stuck, for a reason that contains this text.

@@ -9,6 +9,7 @@ use twinfeed_proto::admin::{
 use super::connector::{COLUMNS, columns, described, item};
 use crate::{
     error::{EXIT_OK, Error},
+    histories::Histories,
     invocation::Invocation,
     json,
     output::{Format, Item},
@@ -23,6 +24,12 @@ const CRITICAL: u8 = 2;
 /// Prints the summary and returns 0 for healthy, 1 for degraded, 2 for critical.
 pub(crate) async fn run(invocation: &mut Invocation) -> Result<u8, Error> {
     let status = fetch(invocation).await?;
+    let histories = Histories::fetch(invocation, None).await;
+    let document = || {
+        let mut document = json::cluster(&status);
+        document["connectors"].as_array_mut().into_iter().flatten().for_each(|it| histories.add_to(it));
+        document
+    };
     let output = invocation.output;
     let now = SystemTime::now();
     let items: Vec<Item> = status.connectors.iter().map(|connector| item(connector, now)).collect();
@@ -34,11 +41,11 @@ pub(crate) async fn run(invocation: &mut Invocation) -> Result<u8, Error> {
                 head(&status),
                 tail(&status),
                 notes(&status),
-                history_notes(&status)
+                history_notes(&status, &histories)
             ))?
         }
-        Format::Json | Format::Yaml => output.document(&json::cluster(&status))?,
-        Format::Jsonl => output.text(&format!("{}\n", json::cluster(&status)))?,
+        Format::Json | Format::Yaml => output.document(&document())?,
+        Format::Jsonl => output.text(&format!("{}\n", document()))?,
         Format::Name => output.list(COLUMNS, &items)?,
     }
     Ok(health(&status))
@@ -100,11 +107,11 @@ fn notes(status: &GetStatusResponse) -> String {
 }
 
 /// Lists the notes on gaps, fills, checkpoints and clocks. One that many streams share, such as a missing ACL, is listed once.
-fn history_notes(status: &GetStatusResponse) -> String {
+fn history_notes(status: &GetStatusResponse, histories: &Histories) -> String {
     let mut order = Vec::new();
     let mut concerned: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for connector in &status.connectors {
-        for note in connector.status.iter().flat_map(|status| &status.history).flat_map(|history| &history.notes) {
+        for note in histories.notes(&connector.name) {
             let names = concerned.entry(note).or_default();
             if names.is_empty() {
                 order.push(note.as_str());

@@ -2,7 +2,7 @@
 //! to return errors. It only imitates responses; a real node's behaviour is tested in `node/tests`.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
     net::SocketAddr,
     pin::Pin,
     process::{Command, Output},
@@ -21,6 +21,7 @@ use twinfeed_proto::admin::{
     connector_service_server::{ConnectorService, ConnectorServiceServer},
     coverage_service_server::{CoverageService, CoverageServiceServer},
     feed_service_server::{FeedService, FeedServiceServer},
+    history_service_server::{HistoryService, HistoryServiceServer},
     maintenance_service_server::{MaintenanceService, MaintenanceServiceServer},
     *,
 };
@@ -41,13 +42,17 @@ pub(crate) struct FakeState {
     /// The canned comparison. A quarter of its messages are reported as unmatched on the standby's subscription.
     pub(crate) compared: CompareConnectorResponse,
     /// The periods by connector.
-    pub(crate) coverage: BTreeMap<String, Vec<CoveragePeriod>>,
+    pub(crate) coverage: BTreeMap<String, Vec<ExaminedPeriod>>,
     /// The connectors whose coverage is refused.
     pub(crate) coverage_refusals: BTreeMap<String, Status>,
-    /// The fake ignores the bounds of a request for coverage, as release 0.2.0 does.
-    pub(crate) ignores_bounds: bool,
+    pub(crate) histories: HashMap<String, StreamHistory>,
+    /// The answer to every call of `HistoryService`.
+    pub(crate) history_refusal: Option<Status>,
+    /// The number of calls of `ListStreamHistories`, which `calls` omits, and how long each takes.
+    pub(crate) history_calls: usize,
+    pub(crate) history_takes: Duration,
     /// The last request for coverage, and its `grpc-timeout`.
-    pub(crate) covered: Option<(GetCoverageRequest, String)>,
+    pub(crate) covered: Option<(ExamineCoverageRequest, String)>,
     pub(crate) backfill_takes: Duration,
 }
 
@@ -79,6 +84,7 @@ impl Cluster {
                     .add_service(ConnectorServiceServer::new(fake.clone()))
                     .add_service(CoverageServiceServer::new(fake.clone()))
                     .add_service(FeedServiceServer::new(fake.clone()))
+                    .add_service(HistoryServiceServer::new(fake.clone()))
                     .add_service(MaintenanceServiceServer::new(fake.clone()))
                     .add_service(ClusterServiceServer::new(fake))
                     .serve_with_incoming(TcpListenerStream::new(listener));
@@ -216,12 +222,12 @@ fn members() -> Vec<Member> {
 
 /// Builds an error status in the form that nodes return.
 pub(crate) fn refusal(code: Code, reason: &str, message: &str) -> Status {
-    let details = ErrorDetails::with_error_info(reason, "twinfeed.dev", std::collections::HashMap::new());
+    let details = ErrorDetails::with_error_info(reason, "twinfeed.dev", HashMap::new());
     Status::with_error_details(code, message, details)
 }
 
 pub(crate) fn not_found(kind: &str, name: &str) -> Status {
-    let mut details = ErrorDetails::with_error_info("NOT_FOUND", "twinfeed.dev", std::collections::HashMap::new());
+    let mut details = ErrorDetails::with_error_info("NOT_FOUND", "twinfeed.dev", HashMap::new());
     details.set_resource_info(kind, name, "", "");
     Status::with_error_details(Code::NotFound, format!("{kind} {name:?} does not exist"), details)
 }
@@ -234,6 +240,10 @@ impl Fake {
             Some(status) => Err(status),
             None => Ok(facts),
         }
+    }
+
+    fn check_history_service(&self) -> Result<(), Status> {
+        self.facts.lock().expect("no test panics while holding it").history_refusal.clone().map_or(Ok(()), Err)
     }
 
     fn show(&self, method: &str, name: &str, request_id: &str) -> Result<Connector, Status> {
@@ -504,8 +514,9 @@ impl ClusterService for Fake {
 }
 
 #[tonic::async_trait]
-impl CoverageService for Fake {
-    async fn get_coverage(&self, request: Request<GetCoverageRequest>) -> Answer<GetCoverageResponse> {
+impl HistoryService for Fake {
+    async fn examine_coverage(&self, request: Request<ExamineCoverageRequest>) -> Answer<ExamineCoverageResponse> {
+        self.check_history_service()?;
         let timeout = request.metadata().get("grpc-timeout").and_then(|value| value.to_str().ok()).map(str::to_owned);
         let request = request.into_inner();
         self.show("coverage", &request.name, &request.last_seconds.to_string())?;
@@ -518,9 +529,41 @@ impl CoverageService for Fake {
         let now = periods.last().and_then(|period| period.end_time);
         let end_time = request.end_time.into_iter().chain(now).min_by_key(|time| time.seconds);
         let start_time = request.start_time.or_else(|| periods.first()?.start_time);
-        let [start_time, end_time] = [start_time, end_time].map(|time| time.filter(|_| !facts.ignores_bounds));
         facts.covered = Some((request, timeout.unwrap_or_default()));
-        answer(GetCoverageResponse { periods, start_time, end_time, ..GetCoverageResponse::default() })
+        answer(ExamineCoverageResponse { periods, start_time, end_time, ..ExamineCoverageResponse::default() })
+    }
+
+    async fn list_stream_histories(
+        &self,
+        request: Request<ListStreamHistoriesRequest>,
+    ) -> Answer<ListStreamHistoriesResponse> {
+        let name = request.into_inner().name;
+        let (mut histories, takes) = {
+            let mut facts = self.facts.lock().expect("no test panics while holding it");
+            facts.history_calls += 1;
+            (facts.histories.clone(), facts.history_takes)
+        };
+        self.check_history_service()?;
+        tokio::time::sleep(takes).await;
+        histories.retain(|connector, _| name.is_empty() || *connector == name);
+        answer(ListStreamHistoriesResponse { histories })
+    }
+}
+
+#[tonic::async_trait]
+impl CoverageService for Fake {
+    async fn get_coverage(&self, request: Request<GetCoverageRequest>) -> Answer<GetCoverageResponse> {
+        let GetCoverageRequest { name, last_seconds } = request.into_inner();
+        self.show("older coverage", &name, &last_seconds.to_string())?;
+        let periods = self.facts.lock().expect("no test panics while holding it").coverage.get(&name).cloned();
+        let plain = |ExaminedPeriod { state, start_time, end_time, cause, positions, .. }| CoveragePeriod {
+            state,
+            start_time,
+            end_time,
+            cause,
+            positions,
+        };
+        answer(GetCoverageResponse { periods: periods.into_iter().flatten().map(plain).collect() })
     }
 
     async fn backfill_connector(

@@ -1,12 +1,15 @@
 //! `coverage`, `backfill`, `events --since`, and what the status says about gaps and fills.
 
-use std::{process::Command, time::Duration};
+use std::{
+    process::Command,
+    time::{Duration, Instant},
+};
 
 use prost_types::Timestamp;
 use serde_json::{Value, json};
-use tonic::Code;
+use tonic::{Code, Status};
 use twinfeed_proto::admin::{
-    Connector, CoveragePeriod, Event, FillProgress, RecordPosition, StreamHistory, coverage_period::State,
+    Event, ExaminedPeriod, FillProgress, RecordPosition, StreamHistory, coverage_period::State,
 };
 
 use crate::cluster::{Cluster, Ended, refusal, running};
@@ -18,15 +21,15 @@ fn time(seconds: i64) -> Option<Timestamp> {
     Some(Timestamp { seconds: START_S + seconds, nanos: 0 })
 }
 
-fn period(state: State, from: i64, to: i64) -> CoveragePeriod {
-    CoveragePeriod { state: state.into(), start_time: time(from), end_time: time(to), ..CoveragePeriod::default() }
+fn period(state: State, from: i64, to: i64) -> ExaminedPeriod {
+    ExaminedPeriod { state: state.into(), start_time: time(from), end_time: time(to), ..ExaminedPeriod::default() }
 }
 
-fn unknown(reason: &str, from: i64, to: i64) -> CoveragePeriod {
-    CoveragePeriod { unknown_reason: reason.to_owned(), ..period(State::Unknown, from, to) }
+fn unknown(reason: &str, from: i64, to: i64) -> ExaminedPeriod {
+    ExaminedPeriod { unknown_reason: reason.to_owned(), ..period(State::Unknown, from, to) }
 }
 
-fn cluster_with(streams: &[(&str, &[CoveragePeriod])]) -> Cluster {
+fn cluster_with(streams: &[(&str, &[ExaminedPeriod])]) -> Cluster {
     let cluster = Cluster::start();
     for (name, periods) in streams {
         cluster.add(running(name));
@@ -47,7 +50,7 @@ fn parsed(ended: &Ended) -> Value {
 #[test]
 fn coverage_lists_the_periods_and_fails_only_while_a_gap_is_open() {
     let positions = vec![RecordPosition { topic: "t".to_owned(), partition: 2, offset: 70 }];
-    let gap = CoveragePeriod { cause: "missing_numbers".to_owned(), positions, ..period(State::Gap, 90, 93) };
+    let gap = ExaminedPeriod { cause: "missing_numbers".to_owned(), positions, ..period(State::Gap, 90, 93) };
     let cluster = cluster_with(&[("btc", &[period(State::Complete, 0, 90), gap, period(State::Unknown, 93, 100)])]);
 
     let open = coverage(&cluster, "btc --since 90m");
@@ -72,7 +75,7 @@ Summary: complete for 1m30s, 1 open gap of 3s, unknown for 7s
 
 #[test]
 fn a_row_says_what_a_fill_covers_and_why_a_gap_stays_open() {
-    let filled = CoveragePeriod {
+    let filled = ExaminedPeriod {
         covers: "trades".to_owned(),
         written: 250,
         has_books: true,
@@ -80,9 +83,9 @@ fn a_row_says_what_a_fill_covers_and_why_a_gap_stays_open() {
         ..period(State::Filled, 10, 20)
     };
     let symbols = ["A", "B", "C", "D"].map(str::to_owned).to_vec();
-    let stuck = CoveragePeriod { symbols, problem: "400\u{1b}".to_owned(), ..period(State::Gap, 20, 30) };
-    let expired = CoveragePeriod { expired: true, ..period(State::Complete, 0, 10) };
-    let ongoing = CoveragePeriod { ongoing: true, ..period(State::Gap, 30, 40) };
+    let stuck = ExaminedPeriod { symbols, problem: "400\u{1b}".to_owned(), ..period(State::Gap, 20, 30) };
+    let expired = ExaminedPeriod { expired: true, ..period(State::Complete, 0, 10) };
+    let ongoing = ExaminedPeriod { ongoing: true, ..period(State::Gap, 30, 40) };
     let cluster = cluster_with(&[("btc", &[expired, filled, stuck, ongoing])]);
     let ended = coverage(&cluster, "btc");
     let notes: Vec<_> = ended.stdout.lines().filter_map(|line| line.rsplit("  ").next()).collect();
@@ -126,10 +129,20 @@ fn the_bounds_and_the_timeout_reach_the_node_and_an_old_node_is_noticed() {
     let (from, to, _) = asked("btc --from 1970-01-01T01:01:00+01:00");
     assert_eq!((from, to), (Some(60), None));
 
-    cluster.facts().ignores_bounds = true;
-    let old = coverage(&cluster, "btc --date 2023-11-14");
-    assert!(old.code == 5 && old.stdout.is_empty() && old.stderr.contains("too old"), "{old:?}");
-    assert!(coverage(&cluster, "btc --since 2h").stdout.ends_with("Summary: complete for 1m30s\n"));
+    for unknown in unknown_method() {
+        cluster.facts().history_refusal = Some(unknown);
+        let old = coverage(&cluster, "btc --date 2023-11-14");
+        assert!(old.code == 5 && old.stdout.is_empty() && old.stderr.contains("too old"), "{old:?}");
+        assert!(coverage(&cluster, "btc --since 2h").stdout.ends_with("Summary: complete for 1m30s\n"));
+        assert_eq!(cluster.facts().calls.last(), Some(&("older coverage".to_owned(), "7200".to_owned())));
+    }
+    cluster.facts().history_refusal = Some(refusal(Code::PermissionDenied, "ROLE_NEEDED", "no role"));
+    assert!(coverage(&cluster, "btc").stderr.contains("no role"));
+}
+
+/// The answers of release 0.2.0, and of a plain gRPC server, to a method that they do not know.
+fn unknown_method() -> [Status; 2] {
+    [refusal(Code::PermissionDenied, "METHOD_UNLISTED", "not listed"), Status::unimplemented("")]
 }
 
 #[test]
@@ -218,17 +231,16 @@ fn a_backfill_takes_a_pattern() {
     assert_eq!(cluster.wsctl(&["connector", "backfill", "perp-*", "--from", "1h"]).code, 3);
 }
 
-fn with_history(name: &str, history: StreamHistory) -> Connector {
-    let mut connector = running(name);
-    connector.status.as_mut().expect("set").history = Some(history);
-    connector
+fn add_with_history(cluster: &Cluster, name: &str, history: StreamHistory) {
+    cluster.add(running(name));
+    cluster.facts().histories.insert(name.to_owned(), history);
 }
 
 #[test]
 fn a_backfill_shows_its_progress_only_on_a_terminal() {
     let cluster = Cluster::start();
     let fill = FillProgress { manual: true, symbols_done: 3, symbols: 21, written: 120, ..FillProgress::default() };
-    cluster.add(with_history("btc", StreamHistory { fill: Some(fill), ..StreamHistory::default() }));
+    add_with_history(&cluster, "btc", StreamHistory { fill: Some(fill), ..StreamHistory::default() });
     cluster.facts().backfill_takes = Duration::from_secs(2);
     let piped = cluster.wsctl(&["connector", "backfill", "btc", "--from", "1h"]);
     assert_eq!((piped.code, piped.stderr.as_str()), (0, "Waiting for the backfill of btc ...\n"));
@@ -256,8 +268,8 @@ fn the_status_lists_notes_on_history_once_and_stays_healthy() {
         notes: notes.iter().map(|note| (*note).to_owned()).collect(),
         ..StreamHistory::default()
     };
-    cluster.add(with_history("btc", noted(&["2 open gaps\n", "no ACL"])));
-    cluster.add(with_history("eth", noted(&["no ACL"])));
+    add_with_history(&cluster, "btc", noted(&["2 open gaps\n", "no ACL"]));
+    add_with_history(&cluster, "eth", noted(&["no ACL"]));
     let status = cluster.wsctl(&["status"]);
     let notes = "note: connector/btc: 2 open gaps\u{fffd}\nnote: 2 connectors (btc, eth): no ACL\n";
     assert!(status.code == 0 && status.stdout.ends_with(notes), "{status:?}");
@@ -267,7 +279,48 @@ fn the_status_lists_notes_on_history_once_and_stays_healthy() {
     let history = &json["connectors"][0]["status"]["history"];
     assert_eq!([&history["openGaps"], &history["fill"]["reason"]], ["2", "400"]);
     assert_eq!(history["oldestGapTime"], "2023-11-14T22:13:20.000Z");
-    assert_eq!(json["connectors"][2]["status"]["history"], Value::Null);
+    assert_eq!(json["connectors"][2]["status"].get("history"), Some(&Value::Null));
+    for verb in ["get", "describe"] {
+        assert_eq!(&parsed(&cluster.wsctl(&["connector", verb, "btc", "-o", "json"]))["status"]["history"], history);
+    }
+    assert_eq!(&parsed(&cluster.wsctl(&["connector", "ls", "-o", "json"]))["items"][0]["status"]["history"], history);
+}
+
+#[test]
+fn the_status_does_not_depend_on_the_histories() {
+    let cluster = Cluster::start();
+    add_with_history(&cluster, "btc", StreamHistory { notes: vec!["no ACL".to_owned()], ..StreamHistory::default() });
+    let warning = || {
+        let ended = cluster.wsctl(&["status", "--timeout", "60s"]);
+        assert!(ended.code == 0 && ended.stdout.contains("btc") && !ended.stdout.contains("note:"), "{ended:?}");
+        ended.stderr
+    };
+    for unknown in unknown_method() {
+        cluster.facts().history_refusal = Some(unknown);
+        assert_eq!(warning(), "");
+    }
+    cluster.facts().history_refusal = Some(refusal(Code::Unavailable, "STOPPING", "it is stopping"));
+    assert!(warning().contains("open gaps and fills are not shown"));
+    cluster.facts().history_refusal = None;
+    cluster.facts().history_takes = Duration::from_secs(60);
+    let began = Instant::now();
+    assert!(warning().contains("no response within 1s"));
+    assert!(began.elapsed() < Duration::from_secs(20));
+}
+
+#[test]
+fn only_output_that_shows_the_histories_asks_for_them() {
+    let cluster = cluster_with(&[("btc", &[])]);
+    for command in [
+        "connector ls",
+        "connector get btc",
+        "status -o name",
+        "cluster status",
+        "wait connector/btc --for=state=running",
+    ] {
+        let ended = cluster.wsctl(&command.split(' ').collect::<Vec<_>>());
+        assert_eq!((ended.code, cluster.facts().history_calls), (0, 0), "{command}: {ended:?}");
+    }
 }
 
 #[test]

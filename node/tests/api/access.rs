@@ -27,9 +27,10 @@ use twinfeed_node::{
 };
 use twinfeed_proto::admin::{
     CreateTokenRequest, DeleteConnectorRequest, GetConnectorRequest, GetStatusRequest, ListConnectorsRequest,
-    ListTokensRequest, PauseConnectorRequest, RevokeTokenRequest, Role, StreamEventsRequest, WatchConnectorsRequest,
-    WhoAmIRequest, access_service_client::AccessServiceClient, cluster_service_client::ClusterServiceClient,
-    connector_service_client::ConnectorServiceClient,
+    ListStreamHistoriesRequest, ListTokensRequest, PauseConnectorRequest, RevokeTokenRequest, Role,
+    StreamEventsRequest, WatchConnectorsRequest, WhoAmIRequest, access_service_client::AccessServiceClient,
+    cluster_service_client::ClusterServiceClient, connector_service_client::ConnectorServiceClient,
+    history_service_client::HistoryServiceClient,
 };
 
 use crate::api::kit::{Node, request, uuid};
@@ -116,7 +117,7 @@ fn methods() -> Vec<String> {
 /// Returns (role, whether for all connectors) that a method should require. Derived from its name, not the node's table.
 fn needed(path: &str) -> Option<(Role, bool)> {
     let name = path.rsplit('/').next().unwrap();
-    let read_prefixes = ["Get", "List", "Compare", "Watch", "Stream", "WhoAmI", "ServerReflection"];
+    let read_prefixes = ["Get", "List", "Compare", "Examine", "Watch", "Stream", "WhoAmI", "ServerReflection"];
     match name {
         _ if path.starts_with("/grpc.health.") => None,
         "ListTokens" | "CreateToken" | "RevokeToken" | "RemoveNode" | "UpgradeCluster" | "SetLogLevel" => {
@@ -203,10 +204,12 @@ async fn every_method_lets_in_whom_it_should_and_nobody_else() {
         expect("a revoked token", Some(&revoked), unknown("TOKEN_REVOKED")).await;
         expect("an expired token", Some(&lived), unknown("TOKEN_EXPIRED")).await;
         expect("root", Some(ROOT), None).await;
-        let is_about_btc =
-            (path.contains("ConnectorService/") || path.ends_with("ProbeFeed") || path.contains("CoverageService/"))
-                && !path.ends_with("ListConnectors")
-                && !path.ends_with("WatchConnectors");
+        let is_about_btc = (path.contains("ConnectorService/")
+            || path.ends_with("ProbeFeed")
+            || path.contains("CoverageService/")
+            || path.contains("HistoryService/"))
+            && !path.ends_with("ListConnectors")
+            && !path.ends_with("WatchConnectors");
         for ((role, connectors), secret) in &known {
             let wanted = match needed {
                 Some((needed, _)) if *role < needed as i32 => Some((Code::PermissionDenied, "ROLE_NEEDED")),
@@ -243,6 +246,14 @@ async fn lists_watches_and_events_show_only_permitted_connectors() {
     let status = cluster.get_status(with(&eth, GetStatusRequest {})).await.unwrap().into_inner();
     assert_eq!(status.connectors.len(), 2);
     assert!(!format!("{:?}", status.problems).contains("btc"), "{:?}", status.problems);
+    let mut histories = HistoryServiceClient::new(node.channel.clone());
+    for (name, wanted) in
+        [("", None), ("eth-1", None), ("eth-9", Some(Code::NotFound)), ("btc", Some(Code::PermissionDenied))]
+    {
+        let answer =
+            histories.list_stream_histories(with(&eth, ListStreamHistoriesRequest { name: name.into() })).await;
+        assert_eq!(answer.err().map(|status| status.code()), wanted, "{name}");
+    }
 
     let mut watch = connectors.watch_connectors(with(&eth, WatchConnectorsRequest {})).await.unwrap().into_inner();
     for wanted in ["eth-1", "eth-2", ""] {

@@ -50,9 +50,16 @@ async fn reflection_v1_lists_services_and_knows_error_details() {
     };
     let mut names: Vec<_> = list.service.iter().map(|service| service.name.as_str()).collect();
     names.sort_unstable();
-    let admin =
-        ["AccessService", "ClusterService", "ConnectorService", "CoverageService", "FeedService", "MaintenanceService"]
-            .map(|name| format!("twinfeed.admin.v1.{name}"));
+    let admin = [
+        "AccessService",
+        "ClusterService",
+        "ConnectorService",
+        "CoverageService",
+        "FeedService",
+        "HistoryService",
+        "MaintenanceService",
+    ]
+    .map(|name| format!("twinfeed.admin.v1.{name}"));
     let served: Vec<&str> = ["grpc.health.v1.Health"].into_iter().chain(admin.iter().map(String::as_str)).collect();
     assert_eq!(names, served, "the public services, without the internal protocol");
     for _ in 0..2 {

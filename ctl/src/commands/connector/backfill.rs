@@ -11,8 +11,8 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::json;
 use twinfeed_proto::admin::{
-    BackfillConnectorRequest, BackfillConnectorResponse, GetConnectorRequest,
-    connector_service_client::ConnectorServiceClient, coverage_service_client::CoverageServiceClient,
+    BackfillConnectorRequest, BackfillConnectorResponse, ListStreamHistoriesRequest,
+    coverage_service_client::CoverageServiceClient,
 };
 
 use super::{
@@ -22,6 +22,7 @@ use super::{
 use crate::{
     connection::{Call, Connection},
     error::Error,
+    histories,
     invocation::Invocation,
     nodes,
     output::{Format, Item},
@@ -96,15 +97,20 @@ async fn backfill(invocation: &mut Invocation, name: &str, period: &Range<System
     Ok((Item { name: format!("connector/{name}"), json, cells: Vec::new() }, text))
 }
 
-/// Draws a bar on stderr from the connector's status, until it is dropped.
+/// Draws a bar on stderr from the connector's history, until it is dropped.
 async fn show_progress(mut connection: Connection, call: Call, name: &str) -> Infallible {
     let style = ProgressStyle::with_template("{elapsed:>4} [{bar:30}] {wide_msg}").expect("a valid template");
     let bar = ProgressBar::new(1).with_style(style.progress_chars("=> ")).with_finish(ProgressFinish::AndClear);
-    let send = async |channel, request| ConnectorServiceClient::new(channel).get_connector(request).await;
     loop {
-        let answer = connection.call(call.clone(), GetConnectorRequest { name: name.to_owned() }, &send).await;
+        let request = ListStreamHistoriesRequest { name: name.to_owned() };
+        let answer = connection.call(call.clone(), request, histories::list).await;
+        if answer.as_ref().is_err_and(Error::is_unknown_method) {
+            // An older node would record every further call as a denial.
+            bar.enable_steady_tick(PROGRESS_EVERY);
+            return std::future::pending().await;
+        }
         // The backfill does not depend on this call, and reports its own errors.
-        let fill = answer.ok().and_then(|answer| answer.connector?.status?.history?.fill);
+        let fill = answer.ok().and_then(|mut answer| answer.histories.remove(name)?.fill);
         if let Some(fill) = fill.filter(|fill| fill.manual) {
             bar.set_length(fill.symbols.max(1));
             bar.set_position(fill.symbols_done);

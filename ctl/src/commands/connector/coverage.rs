@@ -9,7 +9,9 @@ use clap::Args;
 use serde_json::json;
 use tonic::Status;
 use twinfeed_proto::admin::{
-    GetCoverageRequest, GetCoverageResponse, coverage_period::State, coverage_service_client::CoverageServiceClient,
+    CoveragePeriod, ExamineCoverageRequest, ExamineCoverageResponse, ExaminedPeriod, GetCoverageRequest,
+    coverage_period::State, coverage_service_client::CoverageServiceClient,
+    history_service_client::HistoryServiceClient,
 };
 
 use self::summary::{Summary, WindowKind};
@@ -59,11 +61,11 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     /// Returns the request without a connector's name.
-    fn request(&self) -> Result<(GetCoverageRequest, WindowKind), Error> {
+    fn request(&self) -> Result<(ExamineCoverageRequest, WindowKind), Error> {
         let Some(from) = self.date.or(self.from) else {
             let last_seconds = self.since.as_secs().saturating_add(u64::from(self.since.subsec_nanos() > 0));
             let kind = if self.since == DAY { WindowKind::Default } else { WindowKind::UntilNow };
-            return Ok((GetCoverageRequest { last_seconds, ..GetCoverageRequest::default() }, kind));
+            return Ok((ExamineCoverageRequest { last_seconds, ..ExamineCoverageRequest::default() }, kind));
         };
         if from >= SystemTime::now() {
             return Err(Error::usage("the period begins in the future", "give an earlier --from or --date"));
@@ -71,7 +73,8 @@ impl Arguments {
         let to = self.date.map(|start| start + DAY).or(self.to);
         period::between(from, to)?;
         let end_time = to.map(Into::into);
-        let request = GetCoverageRequest { start_time: Some(from.into()), end_time, ..GetCoverageRequest::default() };
+        let request =
+            ExamineCoverageRequest { start_time: Some(from.into()), end_time, ..ExamineCoverageRequest::default() };
         Ok((request, end_time.map_or(WindowKind::UntilNow, WindowKind::Until)))
     }
 }
@@ -79,7 +82,7 @@ impl Arguments {
 /// The coverage of one stream.
 struct Stream {
     name: String,
-    coverage: GetCoverageResponse,
+    coverage: ExamineCoverageResponse,
     summary: Summary,
     /// Why it fails `--strict`, if that is given.
     strict_failure: Option<String>,
@@ -106,7 +109,7 @@ pub(super) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
     let names = arguments.chosen.find(invocation).await?;
     let call = invocation.repeatable();
     let read = async |connection: &mut Connection, name: &String| {
-        fetch(connection, call.clone(), GetCoverageRequest { name: name.clone(), ..request.clone() }).await
+        fetch(connection, call.clone(), ExamineCoverageRequest { name: name.clone(), ..request.clone() }).await
     };
     let (mut streams, mut unread, mut first_error) = (Vec::new(), Vec::new(), None);
     for group in names.chunks(bulk::CALLS_MAX) {
@@ -142,19 +145,41 @@ pub(super) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
 async fn fetch(
     connection: &mut Connection,
     call: Call,
-    request: GetCoverageRequest,
-) -> Result<GetCoverageResponse, Error> {
-    let has_bounds = request.start_time.is_some();
+    request: ExamineCoverageRequest,
+) -> Result<ExamineCoverageResponse, Error> {
     let send = async |channel, request| {
-        CoverageServiceClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX).get_coverage(request).await
+        HistoryServiceClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX).examine_coverage(request).await
     };
-    let coverage = connection.call(call, request, send).await?;
-    // An older node has answered for the last 24 hours instead.
-    if has_bounds && coverage.start_time.is_none() {
+    match connection.call(call.clone(), request.clone(), send).await {
+        Err(error) if error.is_unknown_method() => fetch_from_older_node(connection, call, request).await,
+        answer => answer,
+    }
+}
+
+/// Uses `GetCoverage`, which knows neither bounds nor the details of a period.
+async fn fetch_from_older_node(
+    connection: &mut Connection,
+    call: Call,
+    ExamineCoverageRequest { name, last_seconds, start_time, .. }: ExamineCoverageRequest,
+) -> Result<ExamineCoverageResponse, Error> {
+    if start_time.is_some() {
         let error = Error::from(Status::failed_precondition("the node is too old for --from, --to and --date"));
         return Err(error.hint("use --since, or upgrade the node"));
     }
-    Ok(coverage)
+    let send = async |channel, request| {
+        CoverageServiceClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX).get_coverage(request).await
+    };
+    let coverage = connection.call(call, GetCoverageRequest { name, last_seconds }, send).await?;
+    let examined = |CoveragePeriod { state, start_time, end_time, cause, positions }| ExaminedPeriod {
+        state,
+        start_time,
+        end_time,
+        cause,
+        positions,
+        ..ExaminedPeriod::default()
+    };
+    let periods = coverage.periods.into_iter().map(examined).collect();
+    Ok(ExamineCoverageResponse { periods, ..ExamineCoverageResponse::default() })
 }
 
 fn print(output: Output, streams: &[Stream], unread: usize, is_one: bool) -> Result<(), Error> {

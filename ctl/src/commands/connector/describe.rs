@@ -10,6 +10,7 @@ use super::{WAITING, feeds, fetch, item, redundancy_word, state_name, state_word
 use crate::{
     commands::events,
     error::Error,
+    histories::Histories,
     invocation::Invocation,
     text::{age_of, count, millis, or_dash, percent, printable, rate},
 };
@@ -19,15 +20,18 @@ const EVENTS_LAST: i32 = 10;
 pub(crate) async fn run(invocation: &mut Invocation, name: &str) -> Result<(), Error> {
     let call = invocation.read();
     let connector = fetch(invocation, call, name).await?;
+    let histories = Histories::fetch(invocation, Some(name)).await;
     // The description is still useful if the events cannot be fetched.
     let wanted =
         StreamEventsRequest { last: EVENTS_LAST, no_follow: true, connector: name.to_owned(), ..Default::default() };
     let recent = events::past(invocation, wanted).await.unwrap_or_default();
     let now = SystemTime::now();
-    Ok(invocation.output.one(&item(&connector, now), &text(&connector, &recent, now))?)
+    let mut item = item(&connector, now);
+    histories.add_to(&mut item.json);
+    Ok(invocation.output.one(&item, &text(&connector, histories.notes(name), &recent, now))?)
 }
 
-fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
+fn text(connector: &Connector, history_notes: &[String], recent: &[Event], now: SystemTime) -> String {
     let nothing = ConnectorStatus::default();
     let status = connector.status.as_ref().unwrap_or(&nothing);
     let mut page = Page::default();
@@ -39,7 +43,7 @@ fn text(connector: &Connector, recent: &[Event], now: SystemTime) -> String {
     if !status.note.is_empty() {
         page.field("Note", &status.note);
     }
-    status.history.iter().flat_map(|history| &history.notes).for_each(|note| page.field("History", note));
+    history_notes.iter().for_each(|note| page.field("History", note));
     page.field("Target state", connector.target_state().as_str_name().trim_start_matches("TARGET_STATE_"));
     page.field("Topic", &or_dash(&status.topic));
     if status.tasks.is_empty() {

@@ -48,13 +48,15 @@ const fn cluster_change(path: &'static str, role: AccessRole) -> AdminMethod {
     AdminMethod { path, needs: RequiredPermission::RoleForAll(role), changes: true }
 }
 
-const METHODS: [AdminMethod; 43] = [
+const METHODS: [AdminMethod; 45] = [
     read_only("/twinfeed.admin.v1.ConnectorService/GetConnector"),
     read_only("/twinfeed.admin.v1.ConnectorService/ListConnectors"),
     read_only("/twinfeed.admin.v1.ConnectorService/CompareConnector"),
     read_only("/twinfeed.admin.v1.ConnectorService/WatchConnectors"),
     read_only("/twinfeed.admin.v1.ConnectorService/GetConnectorOffsets"),
     read_only("/twinfeed.admin.v1.CoverageService/GetCoverage"),
+    read_only("/twinfeed.admin.v1.HistoryService/ExamineCoverage"),
+    read_only("/twinfeed.admin.v1.HistoryService/ListStreamHistories"),
     // Returns whole messages. A caller who may view the cluster is not necessarily allowed to read them in Kafka.
     AdminMethod {
         path: "/twinfeed.admin.v1.ConnectorService/TapConnector",

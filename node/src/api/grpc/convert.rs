@@ -138,34 +138,13 @@ fn status(condition: &Condition<'_>) -> admin::ConnectorStatus {
         tasks: condition.tasks.iter().map(task).collect(),
         lag: TaskTotals::of(&condition.tasks).lag,
         waiting: condition.is_waiting(),
-        history: history(condition),
     }
 }
 
-/// Returns `None` if there is nothing to report.
-fn history(condition: &Condition<'_>) -> Option<admin::StreamHistory> {
-    let notes = Some(condition.history_notes()).filter(|notes| !notes.is_empty())?;
-    let history = condition.owner()?.tally.history();
-    let fill = history.fill.as_ref().map(|fill| admin::FillProgress {
-        start_time: timestamp(fill.from_ms),
-        end_time: timestamp(fill.to_ms),
-        manual: fill.is_manual,
-        symbols_done: fill.symbols_done,
-        symbols: fill.symbols,
-        written: fill.written,
-        stuck: fill.is_stuck,
-        reason: fill.reason.clone(),
-    });
-    Some(admin::StreamHistory {
-        open_gaps: history.open_gaps,
-        fillable_gaps: history.fillable_gaps,
-        oldest_gap_time: history.oldest_gap_ms.and_then(timestamp),
-        interrupted_since: history.interrupted_since_ms.and_then(timestamp),
-        fill,
-        checkpoint_problem: history.checkpoint_problem.clone().unwrap_or_default(),
-        clock_ahead_ms: history.clock_ahead_ms,
-        notes,
-    })
+/// Returns `None` for a time before 1970.
+pub(super) fn unix_ms(time: Timestamp) -> Option<u64> {
+    let whole_ms = u64::try_from(time.seconds).ok()?.saturating_mul(1_000);
+    Some(whole_ms.saturating_add(u64::try_from(time.nanos).ok()? / 1_000_000))
 }
 
 fn task(task: &TaskCondition<'_>) -> admin::Task {

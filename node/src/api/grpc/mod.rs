@@ -8,6 +8,7 @@ mod convert;
 mod coverage;
 mod deadline;
 mod feeds;
+mod history;
 mod layer;
 mod maintenance;
 mod paging;
@@ -29,6 +30,7 @@ use twinfeed_proto::{
         connector_service_server::{ConnectorServiceServer, SERVICE_NAME as CONNECTOR_SERVICE},
         coverage_service_server::{CoverageServiceServer, SERVICE_NAME as COVERAGE_SERVICE},
         feed_service_server::{FeedServiceServer, SERVICE_NAME as FEED_SERVICE},
+        history_service_server::{HistoryServiceServer, SERVICE_NAME as HISTORY_SERVICE},
         maintenance_service_server::{MaintenanceServiceServer, SERVICE_NAME as MAINTENANCE_SERVICE},
     },
 };
@@ -72,6 +74,7 @@ impl Admin {
             .add_service(access)
             .add_service(CoverageServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
             .add_service(FeedServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
+            .add_service(HistoryServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
             .add_service(MaintenanceServiceServer::new(self.clone()).max_decoding_message_size(BACKUP_BYTES_MAX))
             .add_service(health_service)
             .add_service(reflection().build_v1()?)
@@ -109,6 +112,7 @@ impl Admin {
             health.set_service_status(ACCESS_SERVICE, serving).await;
             health.set_service_status(COVERAGE_SERVICE, serving).await;
             health.set_service_status(FEED_SERVICE, serving).await;
+            health.set_service_status(HISTORY_SERVICE, serving).await;
             health.set_service_status(MAINTENANCE_SERVICE, serving).await;
             if raft.changed().await.is_err() {
                 // Raft has stopped and reports that itself; this job must not be the one to end the node.
@@ -139,6 +143,7 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         .with_service_name(ACCESS_SERVICE)
         .with_service_name(COVERAGE_SERVICE)
         .with_service_name(FEED_SERVICE)
+        .with_service_name(HISTORY_SERVICE)
         .with_service_name(MAINTENANCE_SERVICE)
         .with_service_name("grpc.health.v1.Health")
 }

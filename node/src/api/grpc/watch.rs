@@ -102,7 +102,6 @@ fn without_counters(connector: Connector) -> Connector {
         latency_p50_ms: 0.0,
         latency_p99_ms: 0.0,
         lag: None,
-        history: None,
         tasks: status.tasks.iter().cloned().map(task_without_counters).collect(),
         ..status
     });

@@ -109,7 +109,7 @@ impl PageResource {
             Self::Status => "/twinfeed.admin.v1.ClusterService/GetStatus",
             Self::Events => "/twinfeed.admin.v1.ClusterService/StreamEvents",
             Self::Stream(_) => "/twinfeed.admin.v1.ConnectorService/GetConnector",
-            Self::Coverage(_) => "/twinfeed.admin.v1.CoverageService/GetCoverage",
+            Self::Coverage(_) => "/twinfeed.admin.v1.HistoryService/ExamineCoverage",
             Self::Records(_) | Self::DeadLetters(_) => "/twinfeed.admin.v1.ConnectorService/TapConnector",
             Self::Config(_) => "/twinfeed.admin.v1.ConnectorService/UpdateConnector",
             Self::Failover(_) => "/twinfeed.admin.v1.ConnectorService/FailoverConnector",

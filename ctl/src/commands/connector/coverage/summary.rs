@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use prost_types::Timestamp;
 use serde_json::{Value, json};
-use twinfeed_proto::admin::{CoveragePeriod, GetCoverageResponse, coverage_period::State};
+use twinfeed_proto::admin::{ExamineCoverageResponse, ExaminedPeriod, coverage_period::State};
 
 use crate::text::{age, rfc3339};
 
@@ -32,7 +32,7 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    pub(super) fn of(coverage: &GetCoverageResponse) -> Self {
+    pub(super) fn of(coverage: &ExamineCoverageResponse) -> Self {
         let number = |state| coverage.periods.iter().filter(|period| period.state() == state).count();
         let gap_ms = time_in(coverage, &[State::Gap]);
         Self {
@@ -75,13 +75,13 @@ impl Summary {
 }
 
 /// Returns why a stream fails `--strict`, apart from its open gaps.
-pub(super) fn strict_failure(coverage: &GetCoverageResponse, window: WindowKind) -> Option<String> {
-    let is_excepted = |period: &CoveragePeriod| match (period.unknown_reason.as_str(), window) {
+pub(super) fn strict_failure(coverage: &ExamineCoverageResponse, window: WindowKind) -> Option<String> {
+    let is_excepted = |period: &ExaminedPeriod| match (period.unknown_reason.as_str(), window) {
         ("not_started", WindowKind::Default) => true,
         ("not_recorded_yet", WindowKind::Default | WindowKind::UntilNow) => length_ms(period) <= UNRECORDED_MS_MAX,
         _ => false,
     };
-    let is_unknown = |period: &&CoveragePeriod| matches!(period.state(), State::Unknown | State::Unspecified);
+    let is_unknown = |period: &&ExaminedPeriod| matches!(period.state(), State::Unknown | State::Unspecified);
     if let Some(period) = coverage.periods.iter().filter(is_unknown).find(|period| !is_excepted(period)) {
         let [from, to] = [period.start_time, period.end_time].map(|time| rfc3339(&time.unwrap_or_default()));
         return Some(format!("the period from {from} to {to} is unknown"));
@@ -93,7 +93,7 @@ pub(super) fn strict_failure(coverage: &GetCoverageResponse, window: WindowKind)
 }
 
 /// Returns the time in these states. Gaps may overlap each other, and extend beyond the examined period.
-fn time_in(coverage: &GetCoverageResponse, states: &[State]) -> u64 {
+fn time_in(coverage: &ExamineCoverageResponse, states: &[State]) -> u64 {
     let end_ms = coverage.end_time.map_or(u64::MAX, |end| unix_ms(Some(end)));
     let mut counted_until_ms = unix_ms(coverage.start_time);
     let mut total_ms = 0;
@@ -105,7 +105,7 @@ fn time_in(coverage: &GetCoverageResponse, states: &[State]) -> u64 {
     total_ms
 }
 
-pub(super) fn length_ms(period: &CoveragePeriod) -> u64 {
+pub(super) fn length_ms(period: &ExaminedPeriod) -> u64 {
     let bounds = bounds_ms(period);
     bounds.end.saturating_sub(bounds.start)
 }
@@ -114,7 +114,7 @@ pub(super) fn length(ms: u64) -> String {
     if ms < 1_000 { format!("{ms}ms") } else { age(ms / 1_000) }
 }
 
-fn bounds_ms(period: &CoveragePeriod) -> Range<u64> {
+fn bounds_ms(period: &ExaminedPeriod) -> Range<u64> {
     unix_ms(period.start_time)..unix_ms(period.end_time)
 }
 

@@ -1,7 +1,7 @@
 //! The table of periods, and the summary below it. Pure.
 
 use serde_json::Value;
-use twinfeed_proto::admin::{CoveragePeriod, coverage_period::State};
+use twinfeed_proto::admin::{ExaminedPeriod, coverage_period::State};
 
 use super::{
     Stream,
@@ -54,7 +54,7 @@ fn summary(streams: &[Stream], unread: usize, is_one: bool) -> String {
     format!("{lines}Summary: {passed} of {} connectors passed\n", streams.len() + unread)
 }
 
-fn cells(name: &str, period: &CoveragePeriod, shown_max: usize) -> [String; COLUMNS.len()] {
+fn cells(name: &str, period: &ExaminedPeriod, shown_max: usize) -> [String; COLUMNS.len()] {
     let [from, to] = [period.start_time, period.end_time].map(|time| rfc3339(&time.unwrap_or_default()));
     let state = period.state().as_str_name().trim_start_matches("STATE_").to_lowercase();
     let offsets = period.positions.iter().map(|at| format!("{}/{}@{}", at.topic, at.partition, at.offset));
@@ -63,7 +63,7 @@ fn cells(name: &str, period: &CoveragePeriod, shown_max: usize) -> [String; COLU
     [name.to_owned(), from, to, length(length_ms(period)), state, or_dash(&period.cause), offsets, note]
 }
 
-fn note(period: &CoveragePeriod, shown_max: usize) -> String {
+fn note(period: &ExaminedPeriod, shown_max: usize) -> String {
     let unless_empty = |prefix: &str, text: &str| (!text.is_empty()).then(|| format!("{prefix}{text}"));
     let books = match &period.books_valid_time {
         Some(time) => Some(format!("books are valid again from {}", rfc3339(time))),
