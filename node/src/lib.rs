@@ -7,9 +7,8 @@
 //! | merging slow writers, separating a fast stream | `worker/regrouping.rs` decides, and `worker/moves.rs` acts |
 //! | running a writer against feed, relay and Kafka | `pipeline/actor.rs` |
 //! | takeovers; Kafka's errors | `pipeline/producer_init.rs`, `pipeline/tails.rs`; `pipeline/failure.rs` |
-//! | cursors; fresh snapshots; gap flags | `pipeline/cursors.rs`; `pipeline/actor/snapshots.rs`; `pipeline/ledger.rs` |
-//! | filling gaps from an archive | `pipeline/archive/`, `pipeline/actor/archives.rs` |
-//! | order books by HTTP | `pipeline/books.rs`, `pipeline/actor/books.rs` |
+//! | cursors; gap flags; checkpoints | `pipeline/cursors.rs`; `pipeline/ledger.rs`; `pipeline/actor/history.rs` |
+//! | requests for fills and order books | `pipeline/rules.rs`, `pipeline/actor/fetching.rs` |
 //! | backlogs on disk | `spill/disk.rs` |
 //! | the operator's use cases | `admin/`; the effect of a change in `admin/effect.rs`, size limits in `admin/validation.rs` |
 //! | authenticating a request | `api/guard.rs` |
