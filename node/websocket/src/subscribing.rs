@@ -446,7 +446,8 @@ impl<'a> Subscriber<'a> {
         *symbols = self.rejected_symbols.iter().copied().collect();
         *messages = self.rejected_messages.keys().copied().collect();
         let symbols = symbols.iter().map(|symbol| self.rules.names[*symbol].as_str().into());
-        let messages = messages.iter().map(|position| format!("subscription-message-{}", position + 1).into());
+        let prefix = twinfeed_writer::frame::REFUSED_MESSAGE_PREFIX;
+        let messages = messages.iter().map(|position| format!("{prefix}{}", position + 1).into());
         Some(symbols.chain(messages).collect())
     }
 

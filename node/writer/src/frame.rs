@@ -73,6 +73,10 @@ impl EndKind {
     ];
 }
 
+/// A subscription message that the server refuses counts as a symbol, whose name is this and the message's number.
+#[doc(hidden)]
+pub const REFUSED_MESSAGE_PREFIX: &str = "subscription-message-";
+
 /// An event of a feed session, delivered to its writer in order. `subscription` is a new random id per connection.
 #[doc(hidden)]
 #[derive(Debug)]

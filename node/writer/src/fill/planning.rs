@@ -8,7 +8,10 @@ use super::{
     job::{Job, Purpose, SOON_MS, first_after},
     scan::Bounds,
 };
-use crate::history::{GapRecord, Symbol, gap_list::KeptGap};
+use crate::{
+    frame::REFUSED_MESSAGE_PREFIX,
+    history::{GapRecord, Symbol, gap_list::KeptGap},
+};
 
 /// Gaps that are at most this far apart are filled with the same requests.
 const NEAR_MS: u64 = 10_000;
@@ -20,9 +23,14 @@ impl Filler {
         if self.rules.addressing == Addressing::Numbers && !gap.numbers.is_empty() {
             return Some(gap.numbers.keys().cloned().collect());
         }
+        // A symbol that has left the list is still asked for, because the others say nothing about its gap.
+        let symbol = |name: &Symbol| {
+            let unlisted = || (!name.starts_with(REFUSED_MESSAGE_PREFIX)).then(|| Arc::clone(name));
+            self.tracker.classifier.listed(name).or_else(unlisted)
+        };
         let part = |name: &Symbol| match self.rules.addressing {
-            Addressing::Numbers => self.tracker.classifier.listed(name).map(|listed| self.channel_of(&listed)),
-            _ => self.tracker.classifier.listed(name).filter(|_| self.rules.is_per_symbol),
+            Addressing::Numbers => symbol(name).map(|symbol| self.channel_of(&symbol)),
+            _ => symbol(name).filter(|_| self.rules.is_per_symbol),
         };
         gap.symbols.iter().map(part).collect::<Option<BTreeSet<Symbol>>>().filter(|scope| !scope.is_empty())
     }
@@ -172,5 +180,51 @@ impl Filler {
             job.needs_survey = job.before.is_none() || lacks_first || job.may_lack_records(&self.tracker);
             Some(job)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Epoch, Now, StreamConfig, completeness::GapCause, fill::ArchiveRules};
+
+    #[test]
+    fn a_gap_of_a_removed_symbol_needs_that_symbol_and_one_of_a_refused_message_needs_all() {
+        let config = StreamConfig {
+            connector: "c".to_owned(),
+            topic: "t".to_owned(),
+            feeds: 2,
+            stream: Default::default(),
+            since: Epoch(0),
+            node: "n".to_owned(),
+            revision: 1,
+            identity: twinfeed_dedup::MessageIdentity::Content,
+            merge: Default::default(),
+            order: Default::default(),
+            commit_interval_us: None,
+            behind_ms_max: 0,
+            age_ms_max: 0,
+            buffer_bytes_max: 1,
+            when_full: Default::default(),
+            tells_gaps: false,
+            has_history: false,
+            partitions: None,
+            symbols: vec!["AAA".into()],
+            symbol: None,
+            event_times: None,
+            cursor: None,
+            archive: None,
+            books: None,
+            refresh: None,
+        };
+        let rules = ArchiveRules { addressing: Addressing::Period, is_per_symbol: true, ..ArchiveRules::by_numbers() };
+        let filler = Filler::new(Arc::new(rules), &config, Epoch(1), true, Now { us: 0, wall_ns: 0 });
+        let scope = |symbol: &str| {
+            filler
+                .scope(&GapRecord { symbols: [symbol.into()].into(), ..GapRecord::new(1, 2, GapCause::SymbolRefused) })
+        };
+        assert_eq!(scope("aaa"), Some(["AAA".into()].into()));
+        assert_eq!(scope("BBB"), Some(["BBB".into()].into()));
+        assert_eq!(scope("subscription-message-1"), None);
     }
 }

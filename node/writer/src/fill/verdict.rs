@@ -193,6 +193,8 @@ impl Judge<'_> {
         let may_differ =
             || answer.absent_pointer.is_some() || job.parts.values().any(|part| !part.anchors().is_empty());
         if is_unproven && may_differ() {
+            // If no record is near, a wider request may reach one.
+            let missed = if missed.contains(&true) { missed } else { [true; 2] };
             return Verdict { missed, ..Verdict::failed(self.mismatch(answer)) };
         }
         let cut = |end: &str| {
@@ -275,7 +277,7 @@ impl Judge<'_> {
         let how = match (&answer.absent_pointer, difference) {
             (Some(pointer), _) => absent(pointer),
             (None, Some(difference)) if difference.has_other_members() => {
-                format!("the archive's {}", difference.describe())
+                format!("the archive's messages {}", difference.describe())
             }
             (None, Some(difference)) => format!("the archive is late, or its messages {}", difference.describe()),
             (None, None) => "the archive is late, or its messages differ from the feed's".to_owned(),
