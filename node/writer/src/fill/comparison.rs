@@ -104,7 +104,10 @@ pub(super) fn compare(items: &[Item], evidence: &Evidence<'_>) -> Comparison {
     let (sorted, directions) = oldest_first(items, pivot, &order);
     let mut wanted = 0..sorted.len();
     let position = |wanted: &Item| sorted.iter().position(|item| item.fingerprint == wanted.fingerprint).unwrap_or(0);
-    if let Some((_, join)) = last_before {
+    // Pages that have shifted are in no one order, and then nothing may be left out.
+    let is_ordered =
+        |(record, join): &(Join, &Item)| sorted[..position(join)].iter().all(|item| order(item) < Some(record.order));
+    if let Some((_, join)) = last_before.filter(is_ordered) {
         let first_of = |is_it: &dyn Fn(&Item) -> bool| sorted.iter().position(|item| is_it(item)).unwrap_or(0);
         wanted.start = match directions {
             [true, true] => position(join),
