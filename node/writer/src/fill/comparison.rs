@@ -33,6 +33,8 @@ pub(super) struct Comparison {
     /// The last record before the gap that the answer has.
     pub(super) before: Option<Join>,
     pub(super) has_after: bool,
+    /// The fingerprints of the records at which the answer joins the topic.
+    pub(super) joins: Vec<u128>,
     /// The answer has some record of the topic.
     pub(super) has_any: bool,
     /// The messages before `before` have been left out, so the topic need not have them any more.
@@ -98,6 +100,7 @@ pub(super) fn compare(items: &[Item], evidence: &Evidence<'_>) -> Comparison {
     let first_after = items.iter().filter_map(|item| Some((after(item)?, item))).min_by_key(|(join, _)| join.order);
     result.before = last_before.map(|(join, _)| join);
     result.has_after = first_after.is_some();
+    result.joins = last_before.iter().chain(&first_after).map(|(_, item)| item.fingerprint).collect();
 
     let order = |item: &Item| records(item).filter(|(first, last)| first == last).map(|(first, _)| first.order);
     let pivot = last_before.or(first_after).map_or((0, 0), |(_, item)| item.place);

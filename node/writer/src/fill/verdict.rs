@@ -250,7 +250,9 @@ impl Judge<'_> {
         for item in &answer.items {
             let Some((channel, range)) = classifier.numbers(&item.message) else { continue };
             numbers.entry(channel.clone()).or_default().add(range.from..range.to.saturating_add(1));
-            if written.contains(&item.fingerprint) || anchors.iter().any(|(_, it)| it.fingerprint.0 == item.fingerprint)
+            if written.contains(&item.fingerprint)
+                || comparison.joins.contains(&item.fingerprint)
+                || anchors.iter().any(|(_, it)| it.fingerprint.0 == item.fingerprint)
             {
                 let span = spans.entry(channel).or_insert((range.from, range.to));
                 *span = (span.0.min(range.from), span.1.max(range.to));
