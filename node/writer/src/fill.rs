@@ -416,10 +416,11 @@ impl Filler {
         }
         let Some(mut round) = self.round.take() else { return };
         match (result, &round.stage) {
-            (Ok((Goal::Survey(mut survey), _)), Stage::Surveying) => {
+            (Ok((Goal::Survey(mut survey), retained)), Stage::Surveying) => {
                 std::mem::take(&mut survey.samples)
                     .into_iter()
                     .for_each(|(kind, it)| positions::keep_sample(&mut self.tracker.samples, kind, &it));
+                round.job.is_start_removed = retained.since_ms > round.job.bounds.from_ms;
                 round.job.surveyed(*survey, &self.tracker);
                 round.stage = Stage::Done;
             }

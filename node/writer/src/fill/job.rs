@@ -41,6 +41,8 @@ pub(super) struct Job {
     /// The numbers that a survey has found, and that this job has written.
     pub(super) known: KnownNumbers,
     pub(super) needs_survey: bool,
+    /// Retention may have removed records of the period, so the first one that the survey has seen can be a later one.
+    pub(super) is_start_removed: bool,
     /// An answer has had a record from after the gap.
     pub(super) has_passed: bool,
     pub(super) counts: FillCounts,
@@ -208,6 +210,7 @@ impl Job {
             adds_channels_but: None,
             known: KnownNumbers::new(),
             needs_survey: false,
+            is_start_removed: false,
             has_passed: false,
             counts: FillCounts::default(),
             failures: 0,
@@ -339,6 +342,7 @@ impl Job {
         let is_archived = !expectation.before(part, self.bounds).is_empty();
         // A survey may not have gone back far enough to see the record before a hole that this owner knows.
         let first_seen = self.known.get(channel).and_then(|it| it.iter().next()).map(|first| first.start);
+        let first_seen = first_seen.filter(|_| !self.is_start_removed);
         let below = || Some(known.within(0..first_seen?).last()?.end - 1);
         let is_whole = self.before.as_ref().is_some_and(|positions| positions.exact_since_ms == 0);
         ChannelPlan {

@@ -61,6 +61,13 @@ fn a_misbehaving_archive_causes_no_false_claim_and_no_duplicate() {
 }
 
 #[test]
+fn a_requested_period_whose_records_retention_has_removed_is_not_called_filled() {
+    let mut cluster = Cluster::new(Mode::Misbehaving, 17_687);
+    cluster.run();
+    assert_eq!(cluster.oracle.violations.first(), None);
+}
+
+#[test]
 fn every_gap_is_filled_once_the_archive_behaves() {
     run(Mode::Recovering, "every_gap");
 }
