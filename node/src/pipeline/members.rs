@@ -171,13 +171,13 @@ impl StreamTable {
         self.arriving.remove(&id)
     }
 
-    /// Moves a stream, and the one that is waiting for its id, to a new table.
-    pub(super) fn split_off(&mut self, id: StreamId) -> Self {
+    /// Moves a stream, and the one that is waiting for its id, to a new table for a writer with this role.
+    pub(super) fn split_off(&mut self, id: StreamId, role: AssignedRole) -> Self {
         Self {
             streams: self.streams.remove_entry(&id).into_iter().collect(),
             arriving: self.arriving.remove_entry(&id).into_iter().collect(),
             retargeted: self.retargeted.take(&id).into_iter().collect(),
-            ..Self::new(self.role)
+            ..Self::new(role)
         }
     }
 

@@ -24,7 +24,7 @@ impl WriterActor {
     /// Moves a stream to `new`, which has not run yet.
     pub(super) fn split_off(&mut self, stream: StreamId, new: &mut Self) {
         new.writer = self.writer.split_off(stream, self.now()).with_marks();
-        new.stream_table = self.stream_table.split_off(stream);
+        new.stream_table = self.stream_table.split_off(stream, new.stream_table.role);
         new.connections = self.connections.split_off(stream);
         new.spills = self.spills.split_off(stream);
         new.requests = self.requests.split_off(stream);
