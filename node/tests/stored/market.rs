@@ -10,12 +10,18 @@ use twinfeed_chaos::{
 
 use crate::{DEADLINE, admin_address, lock_addresses, node_command, read, records, unpack};
 
-/// Returns the periods up to the last gap. The later ones depend on the time of the question. Offsets are left out, because the
-/// fixture's records are loaded without the transaction markers that lay between them.
+/// The members of a period in the release that has written the fixture.
+const MEMBERS: [&str; 5] = ["state", "startTime", "endTime", "cause", "positions"];
+
+/// Returns the periods from the first that is known up to the last gap. The others depend on the time of the question. Offsets are
+/// left out, because the fixture's records are loaded without the transaction markers that lay between them.
 fn history(periods: &Value) -> Vec<Value> {
     let periods = periods.as_array().unwrap();
     let last_gap = periods.iter().rposition(|it| it["state"] == "STATE_GAP" || it["state"] == "STATE_FILLED");
-    let mut history = periods[..=last_gap.expect("the fixture has a gap")].to_vec();
+    let known =
+        periods[..=last_gap.expect("the fixture has a gap")].iter().skip_while(|it| it["state"] == "STATE_UNKNOWN");
+    let released = |period: &Value| MEMBERS.into_iter().map(|name| (name, period[name].clone())).collect();
+    let mut history: Vec<Value> = known.map(released).collect();
     for position in history.iter_mut().flat_map(|period| period["positions"].as_array_mut().unwrap()) {
         position["offset"].take();
     }
@@ -43,7 +49,6 @@ pub(crate) fn a_market_keeps_its_connectors_and_its_gaps(release: &str) {
         let output = wsctl.args(["connector", "coverage", name, "--since", "50years", "-o", "json"]).output().unwrap();
         assert_eq!(output.status.code(), Some(exit_code), "{output:?}");
         let now: Value = serde_json::from_slice(&output.stdout).unwrap();
-        // The first period begins where the question does.
-        assert_eq!(history(&now["periods"])[1..], history(&coverage[name])[1..], "{name}");
+        assert_eq!(history(&now["periods"]), history(&coverage[name]), "{name}");
     }
 }
