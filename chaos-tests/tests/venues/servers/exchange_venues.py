@@ -1,6 +1,7 @@
 """Public feeds of Binance, BitMEX, Deribit and Bitfinex."""
 
 import asyncio
+import collections
 import datetime
 import json
 import time
@@ -11,6 +12,8 @@ from venue import FIRST_ID, Venue, compact
 
 # How long a connection stays open after its end is announced.
 NOTICE_SECONDS = 15
+# The number of subscriptions to each feed that sends batches. The numbers of connections also count those of other venues.
+BATCHED_SUBSCRIPTIONS = collections.Counter()
 
 
 def milliseconds(seconds):
@@ -42,6 +45,8 @@ def subscribe_in_batches(connection, message):
     They are counted, because on a starved machine the timers of two connections would fire together.
     """
     waiting = []
+    BATCHED_SUBSCRIPTIONS[message] += 1
+    size = 2 + BATCHED_SUBSCRIPTIONS[message] % 3
 
     async def send():
         batch = waiting.copy()
@@ -50,7 +55,7 @@ def subscribe_in_batches(connection, message):
 
     async def collect(n):
         waiting.append(n)
-        if len(waiting) >= 2 + connection.number % 3:
+        if len(waiting) >= size:
             await send()
 
     async def flush():
