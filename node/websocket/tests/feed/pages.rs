@@ -1,4 +1,4 @@
-//! Single requests to a provider's archive, and what the writer is told about the archive.
+//! Single requests to a provider's archive, and the rules that the writer gets for it.
 
 use twinfeed_model::spec::FeedOptions;
 use twinfeed_websocket::fetch_page;

@@ -126,7 +126,7 @@ async fn first_refusals(events: &mut Receiver<SubscriptionEvent>) -> Vec<Arc<str
 }
 
 #[tokio::test]
-async fn the_writer_is_told_when_a_symbol_is_refused_and_when_it_is_accepted_again() {
+async fn a_session_reports_when_a_symbol_is_refused_and_when_it_is_accepted_again() {
     let server = listen().await;
     let (handle, mut events) =
         start_skipping(&server.url, &[&KEYS[..], &[("twinfeed.symbols", "BTC,ETH,OLD")]].concat());
