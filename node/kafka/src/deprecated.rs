@@ -1,10 +1,10 @@
-//! Released public items that have since been renamed or replaced. Nothing in this workspace uses them.
+//! Released public items that have since been renamed or replaced. The daemon uses none of them.
 //!
 //! A type alias cannot stand for a trait, a function, a constructor or an imported variant, so such items are re-exported.
 
 use tokio::sync::oneshot;
 
-use crate::kafka::{Error, StreamTail, Target};
+use crate::kafka::{Batch, Committed, Error, FencedProducer, Ledgers, StreamTail, Target, WriteError};
 
 pub(crate) mod coverage {
     use std::{collections::BTreeMap, ops::Range};
@@ -172,6 +172,26 @@ impl crate::kafka::WarmProducer {
     #[deprecated(note = "renamed to `set_targets`")]
     pub fn aim(&self, targets: Vec<crate::kafka::Target>) {
         self.set_targets(targets)
+    }
+}
+
+impl FencedProducer {
+    /// Writes all batches in one transaction, and returns once it is committed and closed, so that nothing can undo it.
+    /// At most 500,000 records, and one write at a time. After an error, `is_usable` says whether the producer has ended.
+    pub async fn write(&mut self, batches: Vec<Batch>) -> Result<Committed, WriteError> {
+        self.write_with_ledgers(batches, Ledgers::new()).await
+    }
+
+    /// Like `write`. The records of the streams that have a ledger carry it in their headers.
+    pub async fn write_with_ledgers(&mut self, batches: Vec<Batch>, ledgers: Ledgers) -> Result<Committed, WriteError> {
+        let outcome = self.transact(batches, ledgers).await;
+        self.notices = outcome.notices;
+        outcome.result
+    }
+
+    /// Takes what the last write has shown besides its result.
+    pub fn take_notices(&mut self) -> Vec<twinfeed_writer::KafkaNotice> {
+        std::mem::take(&mut self.notices)
     }
 }
 

@@ -74,7 +74,7 @@ static CLOCK_ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// A topic lookup in progress. Yields the reader that it used and the result.
 type PendingTopicLookup = BoxFuture<'static, (Option<SharedTailReader>, LookupResult)>;
-type WriteResult = (FencedProducer, Result<kafka::Committed, kafka::WriteError>);
+type WriteResult = (FencedProducer, kafka::WriteOutcome);
 
 pub(super) struct WriterActor {
     options: WriterOptions,
@@ -180,7 +180,7 @@ impl WriterActor {
                     self.note(found.notices);
                     self.start_lookup();
                 }
-                (producer, result) = poll(&mut self.writing) => self.written(producer, result),
+                (producer, outcome) = poll(&mut self.writing) => self.written(producer, outcome),
                 Some(spill_result) = self.spills.next() => self.step(spill_result),
                 reached = poll(&mut self.kafka_probe) => self.step(WriterInput::KafkaAnswered(reached)),
                 () = self.warm_up.wait_for_turn() => self.warm_up.connect(&self.options, self.stream_table.targets()),
@@ -327,9 +327,9 @@ impl WriterActor {
             let parts = batches.iter().map(|batch| (batch.target.topic.as_str(), batch.records.len()));
             let span = Span::batch(&self.options.id, parts);
             self.writing = Some(Box::pin(async move {
-                let result = producer.write_with_ledgers(batches, ledgers).await;
-                span.end(result.is_err().then_some("kafka"));
-                (producer, result)
+                let outcome = producer.transact(batches, ledgers).await;
+                span.end(outcome.result.is_err().then_some("kafka"));
+                (producer, outcome)
             }));
         }
     }
@@ -397,10 +397,9 @@ impl WriterActor {
         self.stream_table.publish(&self.writer);
     }
 
-    fn written(&mut self, mut producer: FencedProducer, result: Result<kafka::Committed, kafka::WriteError>) {
-        let is_undone = producer.is_usable();
-        self.note(producer.take_notices());
-        let flagged = producer.take_flagged();
+    fn written(&mut self, producer: FencedProducer, outcome: kafka::WriteOutcome) {
+        let kafka::WriteOutcome { result, is_usable: is_undone, notices, flagged } = outcome;
+        self.note(notices);
         self.producer = Some(producer);
         if let Ok(committed) = &result {
             self.ledgers_committed(committed);
@@ -419,8 +418,8 @@ impl WriterActor {
         });
         let written: Vec<StreamId> = result.iter().flat_map(|batch| &batch.next_offsets).map(|(id, _)| *id).collect();
         self.step(WriterInput::Written(result));
-        for (stream, entries, partition, offset) in flagged {
-            self.step(WriterInput::Flagged { stream: StreamId(stream), entries, partition, offset });
+        for kafka::FlaggedRecord { stream, entries, partition, offset } in flagged {
+            self.step(WriterInput::Flagged { stream, entries, partition, offset });
         }
         self.relay_by(self.pace.acks_at(Instant::now()));
         written.into_iter().for_each(|id| self.stream_table.announce_commits(id, &mut self.writer));
@@ -486,7 +485,7 @@ impl WriterActor {
         while !self.writer.is_drained() {
             let flush_at = self.flush_at();
             tokio::select! {
-                (producer, result) = poll(&mut self.writing) => self.written(producer, result),
+                (producer, outcome) = poll(&mut self.writing) => self.written(producer, outcome),
                 () = flush_alarm.at(flush_at) => self.step(WriterInput::Cut),
                 () = tokio::time::sleep_until(deadline.into()) => break,
             }

@@ -47,6 +47,8 @@ pub use overrides::{Overrides, overrides};
 pub use producer::{
     Batch, Committed, FencedProducer, InitCause, InitPermit, InitPermits, Ledgers, StreamLedger, WarmProducer,
 };
+#[doc(hidden)]
+pub use producer::{FlaggedRecord, WriteOutcome};
 pub use properties::check_property;
 pub use record::OutRecord;
 #[doc(hidden)]

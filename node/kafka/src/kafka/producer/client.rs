@@ -1,4 +1,4 @@
-//! One librdkafka producer, and the thread that collects its delivery reports. `handle` owns it, calls it from its
+//! One librdkafka producer, and the thread that collects its delivery reports. `serving` owns it, calls it from its
 //! own thread only, and decides when it is finished; a `ProducerClient` never reopens itself. `diagnosis` finds the streams that
 //! caused a failed write.
 //!

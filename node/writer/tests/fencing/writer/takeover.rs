@@ -15,7 +15,7 @@ use crate::fencing::net::{Ends, Event, Input, Net};
 use crate::fencing::plan::Step;
 use crate::fencing::producer::{Outcome, Producer, Stage};
 
-/// Timeouts of the first init attempts, as `QUICK_INIT_MS` in `node/kafka/src/kafka/producer/handle.rs`. The next attempt has none.
+/// Timeouts of the first init attempts, as `QUICK_INIT_MS` in `node/kafka/src/kafka/producer/opening.rs`. The next attempt has none.
 const INIT_TIMEOUTS_MS: [f64; 3] = [12.0, 48.0, 192.0];
 
 /// How long transactions of other streams may hide the tail; `bounds` in `node/kafka/src/kafka/tail/reading.rs`.
