@@ -10,10 +10,12 @@
 //! | the steps of one attempt | `round.rs`, `outcome.rs` |
 //! | requests by time or cursor; their pages; requests by number | `windows.rs`; `pages.rs`; `numbers.rs` |
 //! | whether an answer joins the topic | `verdict.rs`, `comparison.rs`, `difference.rs`, `scan.rs` |
+//! | whether a filled gap has all its numbers | `continuity.rs` |
 
 mod archive;
 mod classifier;
 mod comparison;
+mod continuity;
 mod difference;
 mod job;
 mod numbers;
@@ -32,7 +34,7 @@ pub use archive::{
     Addressing, ArchiveItem, ArchivePage, ArchiveRange, ArchiveRequest, ArchiveRules, FetchError, FillCounts,
     FillError, PageOrder, Window,
 };
-pub(crate) use scan::Bounds;
+pub(crate) use scan::{Bounds, SKEW_MS};
 pub use scan::{Retained, TopicRecord, TopicScan};
 
 use self::{
@@ -63,6 +65,8 @@ const PLAN_EVERY_MS: u64 = 200;
 const RECHECK_EVERY_MS: u64 = 2_000;
 /// The number of offsets before a gap that are searched for each symbol's last record, if those have not been stored.
 const SURVEY_LOOK_BACK: i64 = 100_000;
+/// How often a new owner tries to read the records that follow the stored positions, which prove less without them.
+const CATCH_UP_ATTEMPTS: u32 = 3;
 
 /// The parts of a stream that a fill works with.
 pub(crate) struct FillContext<'a> {
@@ -84,6 +88,12 @@ impl FillContext<'_> {
             self.owner.complete_through_ms(self.now) >= Some(at_ms) && (status.own_aligned || status.standby_aligned);
         *self.wants_marks |= !is_complete && self.now.wall_ms() >= at_ms;
         is_complete
+    }
+
+    /// Like [`Self::is_complete_through`], by Kafka's clock too. Otherwise a period could be called filled before it has ended.
+    fn has_ended(&mut self, at_ms: u64) -> bool {
+        let ahead_ms = self.reporter.clock.ahead_ms(self.now).unwrap_or(0).max(0);
+        self.is_complete_through(at_ms.saturating_add_signed(ahead_ms))
     }
 
     fn dropped_messages(&self) -> u64 {
@@ -120,7 +130,7 @@ pub(crate) struct Filler {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Start {
     Recalling,
-    CatchingUp,
+    CatchingUp { attempt: u32 },
     Known,
 }
 
@@ -188,13 +198,19 @@ impl Filler {
         self.start = Start::Known;
         let epoch = context.owner.epoch.0;
         if let Some(stored) = stored.filter(|stored| stored.record.0 < epoch) {
-            let tracker = Tracker::new(self.tracker.classifier.clone(), Positions::clone(&stored));
-            let goal = Goal::CatchUp(Box::new(tracker), stored.record..(epoch, 0));
-            self.read_topic(TopicScan::new(stored.at_ms, Some(stored.offsets.clone()), goal), context);
             self.tracker.latest.archived_kinds.extend(&stored.archived_kinds);
             self.copies.settled = Some(stored);
-            self.start = Start::CatchingUp;
+            self.catch_up(1, context);
         }
+    }
+
+    /// Reads the records between the stored positions and this epoch.
+    fn catch_up(&mut self, attempt: u32, context: &mut FillContext<'_>) {
+        let Some(stored) = self.copies.settled.clone() else { return self.caught_up(None) };
+        let tracker = Tracker::new(self.tracker.classifier.clone(), Positions::clone(&stored));
+        let goal = Goal::CatchUp(Box::new(tracker), stored.record..(context.owner.epoch.0, 0));
+        self.read_topic(TopicScan::new(stored.at_ms, Some(stored.offsets.clone()), goal), context);
+        self.start = Start::CatchingUp { attempt };
     }
 
     /// Returns the positions from before a gap that has just been found, if they are known.
@@ -209,9 +225,8 @@ impl Filler {
     }
 
     pub(crate) fn committed(&mut self, records: &[OutRecord]) {
-        for record in
-            records.iter().filter(|record| record.subscription != 0 || self.writing.contains(&record.sequence))
-        {
+        let writing = self.writing.clone();
+        for record in records.iter().filter(|record| record.subscription != 0 || writing.contains(&record.sequence)) {
             let cursor = self.tracker.classifier.cursor.as_ref().and_then(|cursor| cursor.read(&record.payload));
             self.tracker.note(
                 &TopicRecord {
@@ -224,6 +239,9 @@ impl Filler {
                 },
                 true,
             );
+            if record.subscription == 0 {
+                self.date_filled(&record.payload, record.received_at_ns / 1_000_000);
+            }
             if let Some(has_arrived) = self.round.as_mut().and_then(|round| round.watched.get_mut(&record.fingerprint))
             {
                 *has_arrived |= record.subscription != 0;
@@ -252,6 +270,10 @@ impl Filler {
         }
         if now_ms >= self.planned_ms + PLAN_EVERY_MS {
             self.planned_ms = now_ms;
+            // The messages that a round is writing may close a hole.
+            if !self.round.as_ref().is_some_and(|round| matches!(round.stage, Stage::Writing { .. })) {
+                self.report_holes(context);
+            }
             if let Some(through_ms) = context.owner.complete_through_ms(context.now) {
                 self.copies.advance(&self.tracker.latest, through_ms, || offsets(context.owner));
             }
@@ -264,9 +286,7 @@ impl Filler {
 
     fn plan(&mut self, context: &mut FillContext<'_>) {
         let margin_ms = self.rules.margin_ms;
-        let ended = self
-            .requests
-            .extract_if(.., |(_, (_, to_ms))| context.is_complete_through(to_ms.saturating_add(margin_ms)));
+        let ended = self.requests.extract_if(.., |(_, (_, to_ms))| context.has_ended(to_ms.saturating_add(margin_ms)));
         for (request, period_ms) in ended.collect::<Vec<_>>() {
             self.jobs.insert(0, self.manual_job(request, period_ms, context));
         }
@@ -376,6 +396,7 @@ impl Filler {
         if matches!(round.stage, Stage::Done) {
             let job = self.end_round(*round, context);
             self.jobs.extend(job);
+            self.report_holes(context);
             self.planned_ms = 0;
         } else {
             self.round = Some(round);
@@ -411,8 +432,11 @@ impl Filler {
             let since_ms = if since_ms == 0 { 0 } else { context.reporter.clock.widen(0, since_ms).1 };
             (scan.goal, Retained { since_ms, ..scan.retained })
         });
-        if self.start == Start::CatchingUp {
-            return self.caught_up(result.ok());
+        if let Start::CatchingUp { attempt } = self.start {
+            return match result {
+                Err(_) if attempt < CATCH_UP_ATTEMPTS => self.catch_up(attempt + 1, context),
+                result => self.caught_up(result.ok()),
+            };
         }
         let Some(mut round) = self.round.take() else { return };
         match (result, &round.stage) {
@@ -420,8 +444,7 @@ impl Filler {
                 std::mem::take(&mut survey.samples)
                     .into_iter()
                     .for_each(|(kind, it)| positions::keep_sample(&mut self.tracker.samples, kind, &it));
-                round.job.is_start_removed = retained.since_ms > round.job.bounds.from_ms;
-                round.job.surveyed(*survey, &self.tracker);
+                round.job.surveyed(*survey, retained, &self.tracker);
                 round.stage = Stage::Done;
             }
             (Ok((Goal::Sightings(sightings), retained)), Stage::Scanning) => {

@@ -14,8 +14,8 @@ pub use clock::KafkaTime;
 pub use recorder::Receipt;
 pub(crate) use records::POSITIONS_KEY;
 pub use records::{
-    Anchor, Checkpoint, CursorRecord, GapRecord, Hex, HistoryEntry, HistoryRecord, KindPosition, Positions,
-    RecordOrder, Symbol, SymbolPosition, TopicOffsets,
+    Anchor, ChannelNumbers, Checkpoint, CursorRecord, GapRecord, Hex, HistoryEntry, HistoryRecord, KindPosition,
+    NumberRun, Positions, RecordOrder, Symbol, SymbolPosition, TopicOffsets,
 };
 
 pub use crate::intervals::Intervals;
@@ -68,8 +68,16 @@ impl History {
 
     /// Returns the recorded gaps, and then those that only headers list. The second value says which it is.
     pub fn gaps(&self) -> impl Iterator<Item = (&GapRecord, bool)> {
-        let recorded: Intervals = self.gaps.values().map(GapRecord::period).collect();
-        let unrecorded = self.listed.iter().filter(move |gap| !recorded.covers(gap.period()));
+        // The fill of some symbols or numbers says nothing about a loss of another kind in its period.
+        let is_partial = |gap: &GapRecord| gap.filled && !(gap.symbols.is_empty() && gap.numbers.is_empty());
+        let mut recorded: BTreeMap<String, Intervals> = BTreeMap::new();
+        let unrecorded = self.listed.iter().filter(move |listed| {
+            let periods = recorded.entry(listed.cause.name()).or_insert_with(|| {
+                let comparable = self.gaps.values().filter(|gap| gap.cause == listed.cause || !is_partial(gap));
+                comparable.map(GapRecord::period).collect()
+            });
+            !periods.covers(listed.period())
+        });
         self.gaps.values().map(|gap| (gap, true)).chain(unrecorded.map(|gap| (gap, false)))
     }
 

@@ -21,7 +21,7 @@ use crate::{
     comparison::sampler::DifferenceSampler,
     gaps::clock::LedgerClock,
     gaps::refusals::{Refusals, SymbolLedger},
-    gaps::sequence::SequenceOrder,
+    gaps::sequence::{SequenceOrder, SequenceReport},
     history::recorder::Recorder,
     io::{Now, Offsets},
     owner::holdback::{HoldBackQueue, PayloadRequest, RelayItem},
@@ -74,9 +74,9 @@ pub(crate) struct StreamOwner {
     wanted: Option<PayloadRequest>,
     /// Set if messages have sequence numbers.
     pub(crate) order: Option<SequenceOrder>,
-    /// The periods whose missing numbers have arrived, each with the sequence that must be committed to close its gap.
-    pub(crate) arrived: VecDeque<(u64, (u64, u64))>,
-    /// The sequences of the last record that came from the archive, and of the last snapshot.
+    /// The reports of missing numbers that have arrived, each with the sequence that must be committed for them to count.
+    pub(crate) arrived: VecDeque<(u64, SequenceReport)>,
+    /// The sequences of the last record whose commit a fill waits for, and of the last snapshot.
     pub(crate) archived_through: u64,
     pub(crate) inserted_through: u64,
     pub(crate) symbols: SymbolLedger,

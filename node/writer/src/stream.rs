@@ -616,7 +616,7 @@ impl WriterStream {
                 self.reporter.notice(&notice, now);
             }
             for reported in owner.order.as_mut().map(|order| order.due_reports(now)).unwrap_or_default() {
-                owner.arrived.extend(reported.is_filled.then(|| (owner.merge.next_sequence() - 1, reported.read_ms)));
+                owner.arrived.extend((!reported.is_gap).then(|| (owner.merge.next_sequence() - 1, reported.clone())));
                 self.reporter.numbers(reported, now);
             }
             if let Some((why, pointer)) = owner.order.as_mut().and_then(|order| order.due_unnumbered(now)) {

@@ -145,7 +145,7 @@ impl Writer {
             Fact::Archived { stream, frames, filled } => {
                 self.with(stream, now, |stream, _| {
                     let Some(owner) = stream.owner() else { return };
-                    owner.write_archived(frames, now.ms());
+                    owner.write_archived(frames.into_iter().map(|frame| (frame, false)).collect(), now.ms());
                     let after_sequence = owner.archived_through.saturating_sub(1);
                     filled.iter().for_each(|gap| stream.reporter.gaps.withdraw(*gap, after_sequence));
                 });

@@ -23,7 +23,7 @@ const SYMBOL_BYTES_MAX: usize = 64;
 #[derive(Debug, Clone)]
 pub(crate) struct Classifier {
     pub(super) identity: MessageIdentity,
-    is_by_number: bool,
+    pub(super) is_by_number: bool,
     is_per_symbol: bool,
     symbol: Option<TextReader>,
     is_archived: Option<Reader<bool>>,

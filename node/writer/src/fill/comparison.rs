@@ -2,13 +2,13 @@
 //!
 //! A message is missing as often as the archive has it more often than the topic, so real repeats are kept.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::{
     scan::{Bounds, Sighting, Sightings},
     windows::Item,
 };
-use crate::history::{Anchor, Hex, RecordOrder};
+use crate::history::{Anchor, CLOCK_TOLERANCE_MS, Hex, RecordOrder};
 
 /// What is known about the topic.
 #[derive(Debug)]
@@ -19,6 +19,8 @@ pub(super) struct Evidence<'a> {
     /// The symbol's records that are known without reading the topic, each with its kind.
     pub(super) anchors: Vec<(Hex, &'a Anchor)>,
     pub(super) filled: Vec<Hex>,
+    /// The messages that belong to the gap by their numbers, wherever the records' times place it.
+    pub(super) listed: HashSet<u128>,
     pub(super) sightings: Option<&'a Sightings>,
     /// No two messages have the same fingerprint.
     pub(super) is_distinct: bool,
@@ -92,8 +94,13 @@ pub(super) fn compare(items: &[Item], evidence: &Evidence<'_>) -> Comparison {
     }
     result.has_any = !result.kinds.is_empty();
     let records = |item: &Item| known.get(&item.fingerprint)?.records;
-    let before =
-        |item: &Item| records(item).map(|(_, last)| last).filter(|it| evidence.bounds.follows(it.at_ms, it.order));
+    // If only times place the gap, a record that follows one from within it is not before it, whatever its node's clock has said.
+    let is_later = |it: &Join| it.at_ms > evidence.bounds.from_ms.saturating_add(CLOCK_TOLERANCE_MS);
+    let first_later = known.values().filter_map(|it| Some(it.records?.0)).filter(is_later).map(|it| it.order).min();
+    let first_later = first_later.filter(|_| evidence.bounds.after_record.is_none());
+    let is_before =
+        |it: &Join| evidence.bounds.follows(it.at_ms, it.order) && first_later.is_none_or(|later| it.order < later);
+    let before = |item: &Item| records(item).map(|(_, last)| last).filter(is_before);
     let after =
         |item: &Item| records(item).map(|(first, _)| first).filter(|it| evidence.bounds.precedes(it.at_ms, it.order));
     let last_before = items.iter().filter_map(|item| Some((before(item)?, item))).max_by_key(|(join, _)| join.order);
@@ -125,15 +132,17 @@ pub(super) fn compare(items: &[Item], evidence: &Evidence<'_>) -> Comparison {
         }
     }
     // The topic's copies belong to the messages around the gap first.
-    let outside = sorted[..wanted.start].iter().chain(&sorted[wanted.end.max(wanted.start)..]);
+    let is_wanted =
+        |(index, item): &(usize, &Item)| wanted.contains(index) || evidence.listed.contains(&item.fingerprint);
+    let (inside, outside): (Vec<_>, Vec<_>) = sorted.into_iter().enumerate().partition(is_wanted);
     let mut left: HashMap<u128, usize> = known.iter().map(|(fingerprint, it)| (*fingerprint, it.copies)).collect();
-    for item in outside.filter(|_| !evidence.is_distinct) {
+    for (_, item) in outside.iter().filter(|_| !evidence.is_distinct) {
         left.entry(item.fingerprint).and_modify(|copies| *copies = copies.saturating_sub(1));
     }
-    for item in sorted.get(wanted).unwrap_or_default() {
+    for (_, item) in inside {
         let copies = left.entry(item.fingerprint).or_default();
         if *copies == 0 {
-            result.missing.push(((*item).clone(), known[&item.fingerprint].copies == 0));
+            result.missing.push((item.clone(), known[&item.fingerprint].copies == 0));
             *copies = usize::from(evidence.is_distinct);
         } else if !evidence.is_distinct {
             *copies -= 1;
@@ -181,8 +190,8 @@ mod tests {
         xxhash_rust::xxh3::xxh3_128(text.as_bytes())
     }
 
-    /// `|` separates pages. `topic` has each message with its receive time, which is 0 for a filled one. The gap is from 13 to
-    /// 17, and the request from 10 to 20. Returns the missing messages, between `<` and `>` for the joins.
+    /// `|` separates pages. `topic` has each message with its receive time in seconds, which is 0 for a filled one. The gap is
+    /// from 13 to 17, and the request from 10 to 20. Returns the missing messages, between `<` and `>` for the joins.
     fn compared(archive: &str, topic: &[(&str, u64)]) -> String {
         let item = |page, text: &str| Item {
             message: text.to_owned().into(),
@@ -194,15 +203,17 @@ mod tests {
             .flat_map(|(page, texts)| texts.split(' ').map(move |it| item(page, it)))
             .collect();
         let mut sightings = Sightings::new();
-        for (sequence, (text, at_ms)) in (1..).zip(topic) {
-            let sighting = Sighting { order: (1, sequence), at_ms: *at_ms, is_delivered: *at_ms > 0, kind: Hex(1) };
+        for (sequence, (text, at_s)) in (1..).zip(topic) {
+            let sighting =
+                Sighting { order: (1, sequence), at_ms: at_s * 1_000, is_delivered: *at_s > 0, kind: Hex(1) };
             sightings.entry(fingerprint(text)).or_default().push(sighting);
         }
         let evidence = Evidence {
-            bounds: Bounds { from_ms: 13, to_ms: 17, after_records: None },
-            asked_ms: (10, 20),
+            bounds: Bounds { from_ms: 13_000, to_ms: 17_000, after_record: None, ends_after_record: None },
+            asked_ms: (10_000, 20_000),
             anchors: Vec::new(),
             filled: Vec::new(),
+            listed: HashSet::new(),
             sightings: Some(&sightings),
             is_distinct: false,
             is_one_symbol: true,
@@ -215,6 +226,11 @@ mod tests {
             missing.join(" "),
             if result.has_after { ">" } else { "" }
         )
+    }
+
+    #[test]
+    fn a_record_from_a_clock_that_is_behind_does_not_end_the_search_for_missing_messages() {
+        assert_eq!(compared("a b y z", &[("a", 11), ("y", 19), ("z", 12)]), "<b>");
     }
 
     #[test]

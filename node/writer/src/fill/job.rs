@@ -10,11 +10,11 @@ use super::{
     classifier::plain,
     numbers::ChannelPlan,
     positions::{KnownNumbers, Tracker},
-    scan::{Bounds, Survey},
+    scan::{Bounds, Retained, Survey},
 };
 use crate::{
     Backoff,
-    history::{Anchor, Hex, Intervals, KindPosition, Positions, Symbol, SymbolPosition},
+    history::{Anchor, GapRecord, Hex, Intervals, KindPosition, Positions, Symbol, SymbolPosition},
 };
 
 pub(super) const RETRY: Backoff = Backoff::from_millis(2_000, 600_000);
@@ -40,9 +40,9 @@ pub(super) struct Job {
     pub(super) adds_channels_but: Option<BTreeSet<Symbol>>,
     /// The numbers that a survey has found, and that this job has written.
     pub(super) known: KnownNumbers,
+    /// The numbers that its gaps list as missing.
+    pub(super) listed: KnownNumbers,
     pub(super) needs_survey: bool,
-    /// Retention may have removed records of the period, so the first one that the survey has seen can be a later one.
-    pub(super) is_start_removed: bool,
     /// An answer has had a record from after the gap.
     pub(super) has_passed: bool,
     pub(super) counts: FillCounts,
@@ -76,6 +76,8 @@ pub(super) struct Part {
     /// A record of each kind after the gap, and whether it is among the first.
     pub(super) after: BTreeMap<Hex, (Anchor, bool)>,
     pub(super) holes: Option<Intervals>,
+    /// The highest number that the topic has before the records that the survey has read.
+    number_before_survey: Option<u64>,
     pub(super) state: PartState,
     pub(super) due_ms: u64,
     pub(super) failures: u32,
@@ -209,14 +211,20 @@ impl Job {
             parts: BTreeMap::new(),
             adds_channels_but: None,
             known: KnownNumbers::new(),
+            listed: KnownNumbers::new(),
             needs_survey: false,
-            is_start_removed: false,
             has_passed: false,
             counts: FillCounts::default(),
             failures: 0,
             due_ms: 0,
             problem: None,
             reported: None,
+        }
+    }
+
+    pub(super) fn list_numbers(&mut self, gap: &GapRecord) {
+        for (channel, numbers) in &gap.numbers {
+            self.listed.entry(Arc::clone(channel)).or_default().extend(numbers.iter());
         }
     }
 
@@ -269,7 +277,7 @@ impl Job {
         })
     }
 
-    pub(super) fn surveyed(&mut self, survey: Survey, tracker: &Tracker) {
+    pub(super) fn surveyed(&mut self, survey: Survey, retained: Retained, tracker: &Tracker) {
         self.needs_survey = false;
         self.problem = None;
         if let Some(done) = self.adds_channels_but.clone() {
@@ -282,6 +290,13 @@ impl Job {
             }
         }
         self.known = survey.known;
+        // A known number that the survey has not seen was written before the gap, unless retention has removed it. This holds
+        // only now: another job may go on to write lower numbers from within the gap.
+        for (channel, part) in self.parts.iter_mut().filter(|_| retained.since_ms <= self.bounds.from_ms) {
+            let first_seen = self.known.get(channel).and_then(|it| it.iter().next());
+            let below = first_seen.and_then(|first| tracker.known.get(channel)?.within(0..first.start).last());
+            part.number_before_survey = below.map(|numbers| numbers.end - 1);
+        }
         for (symbol, position) in survey.before {
             let Some(part) = self.parts.get_mut(&symbol) else { continue };
             let unknown =
@@ -340,15 +355,12 @@ impl Job {
         known.extend(numbers.into_iter().map(|number| number..number.saturating_add(1)));
         let last = part.before.kinds.first().and_then(KindPosition::newest);
         let is_archived = !expectation.before(part, self.bounds).is_empty();
-        // A survey may not have gone back far enough to see the record before a hole that this owner knows.
-        let first_seen = self.known.get(channel).and_then(|it| it.iter().next()).map(|first| first.start);
-        let first_seen = first_seen.filter(|_| !self.is_start_removed);
-        let below = || Some(known.within(0..first_seen?).last()?.end - 1);
+        let unsurveyed = part.number_before_survey.map(|number| (number, false));
         let is_whole = self.before.as_ref().is_some_and(|positions| positions.exact_since_ms == 0);
         ChannelPlan {
             channel: Arc::clone(channel),
             holes: part.holes.clone(),
-            before: last.and_then(|anchor| Some((anchor.number?, is_archived))).or_else(|| Some((below()?, false))),
+            before: last.and_then(|anchor| Some((anchor.number?, is_archived))).or(unsurveyed),
             after: part.after.values().next().map(|(anchor, _)| anchor.clone()),
             from_ms: self.bounds.from_ms.saturating_sub(expectation.rules.margin_ms),
             is_new: is_whole && !matches!(self.purpose, Purpose::Manual(_)),

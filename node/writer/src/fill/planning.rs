@@ -78,7 +78,7 @@ impl Filler {
         let mut due: Vec<(u64, u64, bool)> =
             due.map(|(id, gap)| (id, gap.record.to_ms, self.is_own_hole(gap))).collect();
         due.retain(|(_, to_ms, is_own_hole)| {
-            *is_own_hole || context.is_complete_through(to_ms.saturating_add(self.rules.margin_ms))
+            *is_own_hole || context.has_ended(to_ms.saturating_add(self.rules.margin_ms))
         });
         let mut due: Vec<(u64, &KeptGap)> =
             due.iter().filter_map(|(id, ..)| Some((*id, context.owner.recorder.gaps.get(*id)?))).collect();
@@ -101,6 +101,7 @@ impl Filler {
         let mut job = Job::new(due.iter().map(|(id, _)| *id).collect(), purpose, bounds, first.before.clone());
         job.period_ms = (first.record.from_ms, due.iter().map(|(_, gap)| gap.record.to_ms).max()?);
         for (_, gap) in &due {
+            job.list_numbers(&gap.record);
             self.add_parts(&mut job, &gap.record, context);
         }
         let is_late = wall_ms > bounds.to_ms.saturating_add(self.rules.margin_ms + SOON_MS);
@@ -138,9 +139,10 @@ impl Filler {
         let is_within = |gap: &GapRecord| period_ms.0 <= gap.from_ms && gap.to_ms <= period_ms.1;
         let ids = gaps.select(|gap| !gap.record.filled && gap.record.is_fillable() && is_within(&gap.record));
         let orders = ids.iter().filter_map(|id| gaps.get(*id)?.record.after_record);
-        let after_records = orders.clone().min().zip(orders.max());
-        let bounds = Bounds { from_ms: period_ms.0, to_ms: period_ms.1, after_records };
-        let mut job = Job::new(ids, Purpose::Manual(request), bounds, None);
+        let (after_record, ends_after_record) = (orders.clone().min(), orders.max());
+        let bounds = Bounds { from_ms: period_ms.0, to_ms: period_ms.1, after_record, ends_after_record };
+        let mut job = Job::new(ids.clone(), Purpose::Manual(request), bounds, None);
+        ids.iter().filter_map(|id| gaps.get(*id)).for_each(|gap| job.list_numbers(&gap.record));
         for symbol in self.all_parts(&job, &context.config.symbols) {
             job.add_part(&symbol, &self.tracker);
         }
@@ -184,13 +186,12 @@ impl Filler {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::{Epoch, Now, StreamConfig, completeness::GapCause, fill::ArchiveRules};
 
-    #[test]
-    fn a_gap_of_a_removed_symbol_needs_that_symbol_and_one_of_a_refused_message_needs_all() {
-        let config = StreamConfig {
+    pub(in crate::fill) fn config() -> StreamConfig {
+        StreamConfig {
             connector: "c".to_owned(),
             topic: "t".to_owned(),
             feeds: 2,
@@ -216,9 +217,13 @@ mod tests {
             archive: None,
             books: None,
             refresh: None,
-        };
+        }
+    }
+
+    #[test]
+    fn a_gap_of_a_removed_symbol_needs_that_symbol_and_one_of_a_refused_message_needs_all() {
         let rules = ArchiveRules { addressing: Addressing::Period, is_per_symbol: true, ..ArchiveRules::by_numbers() };
-        let filler = Filler::new(Arc::new(rules), &config, Epoch(1), true, Now { us: 0, wall_ns: 0 });
+        let filler = Filler::new(Arc::new(rules), &config(), Epoch(1), true, Now { us: 0, wall_ns: 0 });
         let scope = |symbol: &str| {
             filler
                 .scope(&GapRecord { symbols: [symbol.into()].into(), ..GapRecord::new(1, 2, GapCause::SymbolRefused) })

@@ -11,7 +11,9 @@ use super::{
     classifier::{Class, Classifier, SYMBOLS_MAX},
     scan::TopicRecord,
 };
-use crate::history::{Anchor, Hex, Intervals, KindPosition, Positions, Symbol, SymbolPosition, TopicOffsets};
+use crate::history::{
+    Anchor, Hex, Intervals, KindPosition, NumberRun, Positions, Symbol, SymbolPosition, TopicOffsets,
+};
 
 /// The number of records that are kept of each kind. Two show the direction of an answer, and one more allows for disorder.
 const ANCHORS_MAX: usize = 3;
@@ -111,6 +113,7 @@ impl Tracker {
         self.latest.record = self.latest.record.max(record.order);
         let Some(class) = self.classifier.classify(record.value) else { return };
         let is_late = self.note_numbers(&class, record.is_delivered && in_order) && in_order;
+        self.note_run(&class, record, in_order);
         if self.latest.symbols.len() >= SYMBOLS_MAX && !self.latest.symbols.contains_key(&class.symbol) {
             self.latest.exact_since_ms = record.received_ms;
             return;
@@ -126,6 +129,18 @@ impl Tracker {
         }
         position.add(class.kind, class.anchor(record));
         keep_sample(&mut self.samples, class.kind, record.value);
+    }
+
+    /// Keeps a message's numbers for `continuity`. A fill by number checks each channel itself.
+    fn note_run(&mut self, class: &Class, record: &TopicRecord<'_>, in_order: bool) {
+        let Some((name, range)) = class.numbers.as_ref().filter(|_| !self.classifier.is_by_number) else { return };
+        let channel = self.latest.channels.entry(Arc::clone(name)).or_default();
+        let last_ms = if record.is_delivered { record.received_ms } else { 0 };
+        let run = NumberRun { end: range.to.saturating_add(1), first_ms: record.received_ms, last_ms };
+        if record.is_delivered || channel.runs.is_empty() {
+            channel.kind = class.kind;
+        }
+        if record.is_delivered && in_order { channel.add_newest(range.from, run) } else { channel.add(range.from, run) }
     }
 
     /// Returns whether the message fills a hole. Any other number that does not rise begins a new count.
@@ -149,7 +164,7 @@ impl Tracker {
 
     /// Adds what was known before this tracker's first record.
     pub(super) fn prepend(&mut self, earlier: Self) {
-        let Positions { at_ms, record, exact_since_ms, archived_kinds, symbols, .. } = earlier.latest;
+        let Positions { at_ms, record, exact_since_ms, archived_kinds, symbols, channels, .. } = earlier.latest;
         self.latest.at_ms = self.latest.at_ms.max(at_ms);
         self.latest.record = self.latest.record.max(record);
         self.latest.exact_since_ms = exact_since_ms;
@@ -164,6 +179,11 @@ impl Tracker {
             let unknown: Vec<Hex> = later.filled.into_iter().filter(|it| !position.filled.contains(it)).collect();
             unknown.into_iter().for_each(|fingerprint| position.add_filled(fingerprint));
             self.latest.symbols.insert(symbol, position);
+        }
+        for (name, mut channel) in channels {
+            let later = self.latest.channels.remove(&name).unwrap_or_default();
+            later.runs.into_iter().for_each(|(start, run)| channel.add(start, run));
+            self.latest.channels.insert(name, channel);
         }
         for (channel, numbers) in earlier.known {
             self.known.entry(channel).or_default().extend(numbers.iter());

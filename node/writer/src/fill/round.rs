@@ -47,6 +47,9 @@ pub(super) struct Round {
     pub(super) verdicts: Vec<(Symbol, bool, Verdict)>,
     /// The fetched messages, and whether a subscription has delivered one since the topic was read.
     pub(super) watched: HashMap<u128, bool>,
+    /// Those that the merge knew before the topic was read, and whether this round has written one. The merge also knows
+    /// messages that were dropped or discarded, so only the topic decides about these.
+    known_before_scan: HashMap<u128, bool>,
 }
 
 #[derive(Debug)]
@@ -81,8 +84,8 @@ pub(super) enum Fetch {
 
 impl Round {
     pub(super) fn new(job: Job, parts: Vec<Symbol>, stage: Stage, now_ms: u64) -> Self {
-        let (fetched, verdicts, watched) = Default::default();
-        Self { job, stage, began_ms: now_ms, queue: parts.into(), fetched, verdicts, watched }
+        let (fetched, verdicts, watched, known_before_scan) = Default::default();
+        Self { job, stage, began_ms: now_ms, queue: parts.into(), fetched, verdicts, watched, known_before_scan }
     }
 
     fn fetched_bytes(&self) -> usize {
@@ -273,6 +276,12 @@ impl Filler {
         let Some(from_ms) = self.scan_from_ms(round, context) else { return self.conclude(round, None, context) };
         let items = round.fetched.iter().flat_map(|(_, _, fetched)| &fetched.answer().items);
         round.watched = items.map(|item| (item.fingerprint, false)).collect();
+        round.known_before_scan.clone_from(&round.watched);
+        round
+            .known_before_scan
+            .retain(|fingerprint, _| context.owner.merge.knows(Fingerprint::from_u128(*fingerprint)));
+        // Nothing is written until the records that are queued now have been committed, and so watched.
+        context.owner.archived_through = context.owner.merge.next_sequence() - 1;
         let goal = Goal::Sightings(round.watched.keys().map(|fingerprint| (*fingerprint, Vec::new())).collect());
         let offsets = round.job.before.as_ref().map(|positions| positions.offsets.clone());
         self.read_topic(TopicScan::new(from_ms, offsets, goal), context);
@@ -332,16 +341,15 @@ impl Filler {
         let mut frames = Vec::new();
         let mut bytes = 0;
         while let Some((item, is_unknown)) = unwritten.pop_front_if(|_| bytes < WRITE_BYTES) {
+            let known = round.known_before_scan.get_mut(&item.fingerprint);
             // A new connection may have begun with this message.
             let has_arrived = round.watched.get(&item.fingerprint) == Some(&true)
-                || context.owner.merge.knows(Fingerprint::from_u128(item.fingerprint));
+                || known.is_none() && context.owner.merge.knows(Fingerprint::from_u128(item.fingerprint));
             if !(is_unknown && has_arrived) {
                 bytes += item.message.len();
-                frames.push(Frame {
-                    kind: FrameKind::Text,
-                    payload: item.message,
-                    received_at_ns: context.now.wall_ns,
-                });
+                let frame = Frame { kind: FrameKind::Text, payload: item.message, received_at_ns: context.now.wall_ns };
+                frames
+                    .push((frame, is_unknown && known.is_some_and(|is_written| !std::mem::replace(is_written, true))));
             }
         }
         let first = context.owner.merge.next_sequence();

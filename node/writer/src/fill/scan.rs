@@ -20,7 +20,7 @@ use crate::{
 const SIGHTINGS_MAX: usize = 10_000;
 
 /// Every connection gets a message within this time.
-const SKEW_MS: u64 = 500;
+pub(crate) const SKEW_MS: u64 = 500;
 
 /// One record of the stream.
 #[derive(Debug, Clone, Copy)]
@@ -81,32 +81,39 @@ pub(super) struct Sighting {
 pub(crate) struct Bounds {
     pub(crate) from_ms: u64,
     pub(crate) to_ms: u64,
-    pub(crate) after_records: Option<(RecordOrder, RecordOrder)>,
+    /// No later record precedes the gap.
+    pub(crate) after_record: Option<RecordOrder>,
+    /// Only later records follow it.
+    pub(crate) ends_after_record: Option<RecordOrder>,
 }
 
 impl Bounds {
     pub(crate) fn of(gap: &GapRecord) -> Self {
         // The other causes have receive times as their bounds, so a record just outside may be older or newer than a lost one.
         let slack_ms = if gap.cause == GapCause::NotSubscribed { 0 } else { SKEW_MS };
-        let after_records = gap.after_record.map(|order| (order, order));
-        Self { from_ms: gap.from_ms.saturating_sub(slack_ms), to_ms: gap.to_ms.saturating_add(slack_ms), after_records }
+        Self {
+            from_ms: gap.from_ms.saturating_sub(slack_ms),
+            to_ms: gap.to_ms.saturating_add(slack_ms),
+            after_record: gap.after_record,
+            ends_after_record: gap.after_record.max(gap.ends_after_record),
+        }
     }
 
     pub(super) fn including(self, other: Self) -> Self {
-        let orders = self.after_records.zip(other.after_records);
         Self {
             from_ms: self.from_ms.min(other.from_ms),
             to_ms: self.to_ms.max(other.to_ms),
-            after_records: orders.map(|(own, other)| (own.0.min(other.0), own.1.max(other.1))),
+            after_record: self.after_record.min(other.after_record),
+            ends_after_record: self.ends_after_record.max(other.ends_after_record),
         }
     }
 
     pub(crate) fn follows(self, at_ms: u64, order: RecordOrder) -> bool {
-        at_ms <= self.from_ms && self.after_records.is_none_or(|(first, _)| order <= first)
+        at_ms <= self.from_ms && self.after_record.is_none_or(|last| order <= last)
     }
 
     pub(super) fn precedes(self, at_ms: u64, order: RecordOrder) -> bool {
-        at_ms >= self.to_ms && self.after_records.is_none_or(|(_, last)| order > last)
+        at_ms >= self.to_ms && Some(order) > self.ends_after_record
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! An answer that lacks the records around the gap is late, cut short, misread or an error, whatever its status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use twinfeed_dedup::Distinct;
 
@@ -85,11 +85,25 @@ impl Judge<'_> {
             asked_ms: (window.from_ms, window.to_ms),
             anchors: part.anchors(),
             filled,
+            listed: self.listed(answer),
             sightings: self.topic.map(|(sightings, _)| sightings),
             is_distinct: self.distinct == Distinct::All,
             is_one_symbol: !symbol.is_empty(),
         };
         compare(&answer.items, &evidence)
+    }
+
+    /// Returns the fingerprints of the messages whose numbers a gap lists as missing.
+    fn listed(&self, answer: &Answer) -> HashSet<u128> {
+        if self.job.listed.is_empty() {
+            return HashSet::new();
+        }
+        let mut classifier = self.expectation.tracker.classifier.clone();
+        let listed = answer.items.iter().filter_map(|item| {
+            let (channel, range) = classifier.numbers(&item.message)?;
+            self.job.listed.get(&channel)?.covers(range.from..range.to.saturating_add(1)).then_some(item.fingerprint)
+        });
+        listed.collect()
     }
 
     /// Returns whether every record of the symbol after the join lies after the job's stored positions.
@@ -210,8 +224,25 @@ impl Judge<'_> {
         let (numbers, hole) = self.numbers(part, answer, &comparison);
         let doubt =
             answer.doubt.as_ref().filter(|_| is_open.contains(&true)).map(|doubt| format!("the archive {doubt}"));
-        let problem = missed[1].then(|| cut("first record after")).or(doubt).or(hole);
+        let ends_early = is_open[1] && self.lacks_last_record(part, answer, &comparison);
+        let lacking = missed[1].then_some("first record after").or(ends_early.then_some("last record before"));
+        let problem = lacking.map(cut).or(doubt).or(hole);
+        let is_open = [is_open[0] || self.may_hide_a_channel(symbol, answer), is_open[1]];
         Verdict { missing: comparison.missing, problem, missed, is_open, numbers }
+    }
+
+    /// Returns whether an answer has joined only older records than the last one of their kind before the gap.
+    fn lacks_last_record(&self, part: &Part, answer: &Answer, comparison: &Comparison) -> bool {
+        let kinds = self.expectation.before(part, self.job.bounds);
+        let last = kinds.iter().find(|it| comparison.kinds.contains(&it.kind)).and_then(|it| it.newest());
+        last.is_some_and(|last| answer.items.iter().all(|item| item.fingerprint != last.fingerprint.0))
+    }
+
+    /// Returns whether a quiet channel's messages may be missing where two responses meet. The numbers of the other channels
+    /// would not show that, so only the archive says that there are none.
+    fn may_hide_a_channel(&self, symbol: &Symbol, answer: &Answer) -> bool {
+        let has_channels = self.expectation.tracker.classifier.fields().is_some_and(|fields| !fields.by().is_empty());
+        has_channels && symbol.is_empty() && answer.items.iter().any(|item| item.place != (0, 0))
     }
 
     /// Returns from when the topic must still have its records, for a message that it lacks to be missing.
@@ -244,8 +275,7 @@ impl Judge<'_> {
         let mut classifier = tracker.classifier.clone();
         let mut numbers: BTreeMap<Symbol, Intervals> = BTreeMap::new();
         let mut spans: BTreeMap<Symbol, (u64, u64)> = BTreeMap::new();
-        let written: std::collections::HashSet<u128> =
-            comparison.missing.iter().map(|(item, _)| item.fingerprint).collect();
+        let written: HashSet<u128> = comparison.missing.iter().map(|(item, _)| item.fingerprint).collect();
         let anchors = part.anchors();
         for item in &answer.items {
             let Some((channel, range)) = classifier.numbers(&item.message) else { continue };

@@ -1,7 +1,7 @@
 //! Fetches one symbol's messages by time or from a cursor, in as many parts as the archive's limits need.
 //!
 //! Two parts need not share an item, so nothing would show that one of them is cut short. Each part of a divided request is
-//! therefore asked for until two answers agree.
+//! therefore asked for until an answer has exactly the items that the earlier ones have had between them.
 
 use std::collections::{HashMap, HashSet};
 
@@ -22,7 +22,7 @@ const PASSES_MAX: u32 = 4;
 pub(super) struct Limits {
     /// The most items that one answer has had.
     longest: usize,
-    /// The archive has refused a range of cursors that was twice as long.
+    /// The longest range of cursors to ask for, after the archive has refused one.
     pub(super) cursor_span: Option<u128>,
 }
 
@@ -53,8 +53,8 @@ pub(super) struct WindowFetch {
     /// The parts that are still to be fetched. The last one is being fetched.
     parts: Vec<Window>,
     pages: Pages,
-    /// The items of the last answer for this part, and the number of answers.
-    last_pass: Option<HashMap<u64, usize>>,
+    /// The items that any answer for this part has had, and the number of answers.
+    seen_in_part: HashMap<u64, usize>,
     passes: u32,
     finished_parts: u32,
     previous_part: HashMap<u64, usize>,
@@ -74,7 +74,7 @@ impl WindowFetch {
             whole,
             answer: Answer::default(),
             pages: Pages::default(),
-            last_pass: None,
+            seen_in_part: HashMap::new(),
             passes: 0,
             finished_parts: 0,
             previous_part: HashMap::new(),
@@ -139,19 +139,31 @@ impl WindowFetch {
         }
         if self.finished_parts > 0 || self.parts.len() > 1 {
             let pass = counted(self.pages.items().map(|item| item.digest));
-            if self.last_pass.as_ref() != Some(&pass) {
+            if self.passes == 0 || self.seen_in_part != pass {
                 self.passes += 1;
                 if self.passes >= PASSES_MAX {
                     return Err("gave different answers to the same request".to_owned());
                 }
-                self.last_pass = Some(pass);
+                for (digest, count) in pass {
+                    let seen = self.seen_in_part.entry(digest).or_default();
+                    *seen = count.max(*seen);
+                }
                 self.begin_series();
                 return Ok(());
             }
         }
+        // A request by cursor may reach to the present, which can be days after the gap.
+        let has_passed_gap = rules.addressing == Addressing::Cursor && self.ends[1].1;
         self.finish_part(classifier);
+        if has_passed_gap {
+            self.parts.clear();
+        }
         if let Division::Continuation(rest) = continuation {
             self.parts.push(rest);
+        }
+        // A refusal may have had another cause than the length, so the next fetch tries longer ranges.
+        if self.parts.is_empty() {
+            limits.cursor_span = limits.cursor_span.map(|span| span.saturating_mul(2));
         }
         Ok(())
     }
@@ -212,7 +224,7 @@ impl WindowFetch {
     }
 
     fn begin_part(&mut self) {
-        self.last_pass = None;
+        self.seen_in_part.clear();
         self.passes = 0;
         self.begin_series();
     }
@@ -265,4 +277,25 @@ fn cursor_number(cursor: &str) -> Option<u128> {
 /// Writes a number in the base of another cursor.
 fn cursor_like(other: &str, number: u128) -> String {
     if other.starts_with("0x") { format!("{number:#x}") } else { number.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fill::{ArchiveItem, planning::tests::config};
+
+    #[test]
+    fn two_answers_for_a_part_do_not_outvote_one_that_had_more() {
+        let rules =
+            ArchiveRules { addressing: Addressing::Period, period_ms_max: Some(10), ..ArchiveRules::by_numbers() };
+        let (classifier, mut limits) = (Classifier::new(&config(), &rules), Limits::default());
+        let mut fetch = WindowFetch::new(Window { to_ms: 20, ..Window::default() }, Default::default());
+        let item = ArchiveItem { digest: 7, message: Some("7".into()), page_value: None };
+        for items in [vec![item.clone()], Vec::new(), Vec::new(), vec![item]] {
+            assert_eq!(fetch.finished_parts, 0);
+            fetch.next(&rules, &limits);
+            fetch.take(ArchivePage { items, ..ArchivePage::default() }, &rules, &classifier, &mut limits).unwrap();
+        }
+        assert_eq!((fetch.finished_parts, fetch.answer.items.len()), (1, 1));
+    }
 }

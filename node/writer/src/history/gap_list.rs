@@ -1,8 +1,8 @@
 //! The gaps that an owner keeps in memory: the open ones, and the latest filled ones, which may have to be checked again.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
-use super::{GapRecord, HistoryEntry, HistoryRecord, Positions};
+use super::{GapRecord, HistoryEntry, HistoryRecord, Intervals, Positions, Symbol};
 use crate::completeness::GapCause;
 
 /// Older gaps are forgotten here. Their records remain.
@@ -23,6 +23,8 @@ pub(crate) struct KeptGap {
     /// The number of fills that have ended without closing it, and the earliest time of the next.
     pub(crate) attempts: u32,
     pub(crate) due_ms: u64,
+    /// Those of its missing numbers that have been written since.
+    arrived: BTreeMap<Symbol, Intervals>,
     is_changed: bool,
     /// The keys under which it and its positions have been written.
     stored_keys: [Option<String>; 2],
@@ -49,7 +51,9 @@ impl GapRecord {
         }
         self.from_ms = self.from_ms.min(next.from_ms);
         self.to_ms = self.to_ms.max(next.to_ms);
+        let last = self.after_record.max(self.ends_after_record).max(next.after_record).max(next.ends_after_record);
         self.after_record = self.after_record.min(next.after_record);
+        self.ends_after_record = last.filter(|_| last != self.after_record);
         self.books_valid_ms = None;
         true
     }
@@ -75,7 +79,12 @@ impl GapList {
     /// Adds a gap of an earlier epoch, unless this one knows it. `is_stored` is false if only headers list it.
     pub(crate) fn inherit(&mut self, record: GapRecord, before: Option<(Arc<Positions>, bool)>, is_stored: bool) {
         let is_known = |gap: &KeptGap| (gap.record.period(), gap.record.cause) == (record.period(), record.cause);
-        if self.gaps.values().any(is_known) {
+        // The history may have been read while one of this epoch's own gaps was still shorter.
+        let has_absorbed = |gap: &KeptGap| {
+            let is_same = record.after_record.is_some() && gap.record.after_record == record.after_record;
+            gap.is_own && is_same && gap.record.from_ms <= record.from_ms && record.to_ms <= gap.record.to_ms
+        };
+        if self.gaps.values().any(|gap| is_known(gap) || has_absorbed(gap)) {
             return;
         }
         let has_stored_positions = before.as_ref().is_some_and(|(_, is_stored)| *is_stored);
@@ -118,6 +127,31 @@ impl GapList {
     /// Returns the ids of the gaps that meet a condition.
     pub(crate) fn select(&self, is_wanted: impl Fn(&KeptGap) -> bool) -> Vec<u64> {
         self.iter().filter(|(_, gap)| is_wanted(gap)).map(|(id, _)| id).collect()
+    }
+
+    /// Takes committed numbers that had gone missing in a period. Closes the gaps that now have all of theirs, and returns them.
+    pub(crate) fn numbers_arrived(&mut self, numbers: &BTreeMap<Symbol, Intervals>, period: Range<u64>) -> Vec<u64> {
+        let mut closed = Vec::new();
+        for (id, KeptGap { record, arrived, is_own, is_changed, .. }) in &mut self.gaps {
+            // At another time, the same numbers may belong to an earlier count.
+            let overlaps = record.from_ms < period.end && period.start < record.to_ms;
+            if !*is_own || record.filled || record.numbers.is_empty() || !overlaps {
+                continue;
+            }
+            for (channel, missing) in &record.numbers {
+                let Some(new) = numbers.get(channel) else { continue };
+                arrived.entry(Arc::clone(channel)).or_default().extend(missing.iter().flat_map(|it| new.within(it)));
+            }
+            if *arrived == record.numbers {
+                record.filled = true;
+                record.problem.clear();
+                "the missing numbers".clone_into(&mut record.covers);
+                *is_changed = true;
+                closed.push(*id);
+            }
+        }
+        self.has_changes |= !closed.is_empty();
+        closed
     }
 
     /// Returns whether the gaps that an entry of the headers stands for are among the `closed` ones, or were filled earlier.
@@ -184,7 +218,53 @@ impl GapList {
 
 impl KeptGap {
     fn new(record: GapRecord, before: Option<Arc<Positions>>) -> Self {
-        let stored_keys = [None, None];
-        Self { record, before, is_own: false, is_begun: false, attempts: 0, due_ms: 0, is_changed: false, stored_keys }
+        let (arrived, stored_keys) = Default::default();
+        Self {
+            record,
+            before,
+            is_own: false,
+            is_begun: false,
+            attempts: 0,
+            due_ms: 0,
+            arrived,
+            is_changed: false,
+            stored_keys,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn numbers(channel: &str, range: Range<u64>) -> BTreeMap<Symbol, Intervals> {
+        [(channel.into(), std::iter::once(range).collect())].into()
+    }
+
+    #[test]
+    fn a_gap_that_has_grown_is_not_inherited_from_its_own_record() {
+        let gap = |from_ms, to_ms| GapRecord {
+            after_record: Some((2, 0)),
+            ..GapRecord::new(from_ms, to_ms, GapCause::NotSubscribed)
+        };
+        let mut gaps = GapList::default();
+        gaps.add(gap(10, 20), None);
+        gaps.take_entries();
+        gaps.add(gap(20, 24), None);
+        gaps.inherit(gap(10, 20), None, true);
+        let entries: Vec<_> = gaps.take_entries().into_iter().map(|it| (it.key, it.value.is_some())).collect();
+        assert_eq!(entries, [(gap(10, 24).key(), true), (gap(10, 20).key(), false)]);
+    }
+
+    #[test]
+    fn a_gap_is_closed_only_by_all_of_its_own_numbers() {
+        let mut gaps = GapList::default();
+        for (channel, from_ms, to_ms) in [("A", 100, 900), ("B", 200, 300), ("A", 10, 20)] {
+            let gap = GapRecord::new(from_ms, to_ms, GapCause::MissingNumbers);
+            gaps.add(GapRecord { numbers: numbers(channel, 5..10), ..gap }, None);
+        }
+        assert!(gaps.numbers_arrived(&numbers("A", 5..8), 100..900).is_empty());
+        assert_eq!(gaps.numbers_arrived(&numbers("A", 8..12), 100..900), [0]);
+        assert_eq!(gaps.open().count(), 2);
     }
 }

@@ -137,6 +137,9 @@ pub struct GapRecord {
     /// The last record before the gap, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_record: Option<RecordOrder>,
+    /// A later record that still precedes its end, if one is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ends_after_record: Option<RecordOrder>,
     /// The first record of each partition that lists the gap.
     pub offsets: TopicOffsets,
     /// The revision of the connector's configuration.
@@ -172,6 +175,7 @@ impl Default for GapRecord {
             symbols: BTreeSet::new(),
             numbers: BTreeMap::new(),
             after_record: None,
+            ends_after_record: None,
             offsets: TopicOffsets::new(),
             revision: 0,
             filled: false,
@@ -225,6 +229,30 @@ pub struct Positions {
     /// The kinds of message that have been found in the archive.
     pub archived_kinds: BTreeSet<Hex>,
     pub symbols: BTreeMap<Symbol, SymbolPosition>,
+    /// The sequence numbers that the topic has, if the archive is asked by time or cursor.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub channels: BTreeMap<Symbol, ChannelNumbers>,
+}
+
+/// The latest sequence numbers of one channel that are in the topic, or that a gap lists.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ChannelNumbers {
+    /// The kind of its last message.
+    pub kind: Hex,
+    /// By their first numbers. They neither overlap nor touch.
+    pub runs: BTreeMap<u64, NumberRun>,
+}
+
+/// Consecutive sequence numbers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NumberRun {
+    /// The number after the last.
+    pub end: u64,
+    /// All lower numbers were sent before `first_ms`, and all higher ones after `last_ms`. The latter is 0 if it is not known.
+    pub first_ms: u64,
+    pub last_ms: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -294,8 +322,8 @@ mod tests {
     #[test]
     fn golden_records() {
         let checkpoint = r#"{"connector":"c","epoch":7,"part":1,"at_ms":90,"clock_ahead_ms":0,"complete":[[10,20],[30,80]],"withdrawn":[[2,4]],"through_ms":80,"interrupted":true,"began_ms":10,"searched_until_ms":10,"records":5,"start_offsets":{"t":{"0":0}},"end_offsets":{"t":{"0":9}},"gap_count":1,"flagged":[{"from_ms":20,"to_ms":30,"cause":"not_subscribed"}],"unflagged":[{"from_ms":2,"to_ms":4,"cause":"symbol_refused"}],"last_records":[{"cursor":"c9","record":[7,5],"fingerprint":"000000000000000000000000000000ff","subscription":3,"index":5}],"has_positions":true}"#;
-        let gap = r#"{"from_ms":20,"to_ms":30,"cause":"missing_numbers","symbols":["A"],"numbers":{"A":[[5,8]]},"after_record":[7,2],"offsets":{"t":{"0":4}},"revision":3,"filled":true,"covers":"all","verified":["A"],"unconfirmed":["B"],"written":3,"problem":"late","has_books":true,"books_valid_ms":35}"#;
-        let positions = r#"{"at_ms":19,"record":[7,2],"offsets":{"t":{"0":3}},"exact_since_ms":0,"archived_kinds":["00000000000000000000000000000011"],"symbols":{"A":{"kinds":[{"kind":"00000000000000000000000000000011","last":[{"at_ms":19,"record":[7,2],"fingerprint":"000000000000000000000000000000fe","number":4,"cursor":"c4"}],"earlier_cursor":"c3","earlier_cursor_ms":12}],"filled":["000000000000000000000000000000fd"],"has_more_filled":true}}}"#;
+        let gap = r#"{"from_ms":20,"to_ms":30,"cause":"missing_numbers","symbols":["A"],"numbers":{"A":[[5,8]]},"after_record":[7,2],"ends_after_record":[7,3],"offsets":{"t":{"0":4}},"revision":3,"filled":true,"covers":"all","verified":["A"],"unconfirmed":["B"],"written":3,"problem":"late","has_books":true,"books_valid_ms":35}"#;
+        let positions = r#"{"at_ms":19,"record":[7,2],"offsets":{"t":{"0":3}},"exact_since_ms":0,"archived_kinds":["00000000000000000000000000000011"],"symbols":{"A":{"kinds":[{"kind":"00000000000000000000000000000011","last":[{"at_ms":19,"record":[7,2],"fingerprint":"000000000000000000000000000000fe","number":4,"cursor":"c4"}],"earlier_cursor":"c3","earlier_cursor_ms":12}],"filled":["000000000000000000000000000000fd"],"has_more_filled":true}},"channels":{"A":{"kind":"00000000000000000000000000000011","runs":{"1":{"end":5,"first_ms":10,"last_ms":19}}}}}"#;
         for (key, text) in
             [("checkpoint/7/1", checkpoint), ("gap/20-30/missing_numbers", gap), ("positions", positions)]
         {

@@ -40,12 +40,13 @@ impl StreamOwner {
     }
 
     /// Writes messages that the topic lacks, and returns how many. One that a subscription has just delivered is left out.
-    pub(crate) fn write_archived(&mut self, frames: Vec<Frame>, now_ms: u64) -> u64 {
+    /// The flag says that the merge knows a message although it was never written.
+    pub(crate) fn write_archived(&mut self, frames: Vec<(Frame, bool)>, now_ms: u64) -> u64 {
         let first = self.merge.next_sequence();
-        for frame in frames {
+        for (frame, was_lost) in frames {
             let twinfeed_dedup::Frame { fingerprint, bytes, payload, .. } =
                 payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame);
-            if self.order.as_mut().is_some_and(|order| order.fills(&payload.bytes)) {
+            if self.order.as_mut().is_some_and(|order| order.fills(&payload.bytes)) && !was_lost {
                 // A subscription may still deliver this number.
                 self.merge.add(fingerprint, bytes, payload, now_ms);
             } else {

@@ -7,7 +7,7 @@ use crate::{
     Epoch,
     completeness::GapCause,
     event::Event,
-    fill::{FillContext, FillError, Filler},
+    fill::{FillContext, FillError, Filler, SKEW_MS},
     gaps::refusals::Connection,
     history::GapRecord,
     io::{Now, WriterOutput},
@@ -136,8 +136,11 @@ impl WriterStream {
             owner.symbols.review(&connections, through_ms.max(start_ms.unwrap_or(0)), now.ms())
         {
             let [from_ms, to_ms] = [from_ms, to_ms].map(|at_ms| owner.clock.wall_ms(at_ms, now));
-            self.reporter
-                .symbol_gap(GapRecord { symbols, ..GapRecord::new(from_ms, to_ms, GapCause::SymbolRefused) }, now);
+            // A record that a standby has stamped with a later time is not after the gap either.
+            let ends_after_record =
+                (now.wall_ms() < to_ms + SKEW_MS).then(|| (owner.epoch.0, owner.merge.next_sequence() - 1));
+            let gap = GapRecord::new(from_ms, to_ms, GapCause::SymbolRefused);
+            self.reporter.symbol_gap(GapRecord { symbols, ends_after_record, ..gap }, now);
         }
     }
 
@@ -164,21 +167,12 @@ impl WriterStream {
     /// Closes the gaps whose missing numbers have all arrived, once those messages are committed.
     fn close_arrived_numbers(&mut self) {
         let StreamPhase::Owner(owner) = &mut self.phase else { return };
-        while let Some((_, (from_ms, to_ms))) =
+        while let Some((_, arrived)) =
             owner.arrived.pop_front_if(|(sequence, _)| *sequence <= owner.merge.committed_through())
         {
-            let (from_ms, to_ms) = self.reporter.clock.widen(from_ms, to_ms + 1);
+            let (from_ms, to_ms) = self.reporter.clock.widen(arrived.read_ms.0, arrived.read_ms.1 + 1);
             let gaps = &mut owner.recorder.gaps;
-            let is_within =
-                |gap: &GapRecord| gap.cause == GapCause::MissingNumbers && from_ms <= gap.from_ms && gap.to_ms <= to_ms;
-            let closed = gaps.select(|gap| gap.is_own && !gap.record.filled && is_within(&gap.record));
-            for gap in closed.iter() {
-                if let Some(gap) = gaps.change(*gap) {
-                    gap.record.filled = true;
-                    gap.record.problem.clear();
-                    "the missing numbers".clone_into(&mut gap.record.covers);
-                }
-            }
+            let closed = gaps.numbers_arrived(&arrived.by_channel, from_ms..to_ms);
             self.reporter.withdraw_gaps(gaps, &closed, 0);
         }
     }

@@ -35,6 +35,8 @@ pub(crate) enum Whim {
 #[derive(Debug, Default)]
 pub(crate) struct Archive {
     pub(crate) behaves: bool,
+    /// The symbol and the number of a trade that no answer has.
+    pub(crate) withheld: Option<(usize, u64)>,
     /// How many answers have lacked a message that their request covered.
     pub(crate) denials: HashMap<usize, u32>,
     /// The messages that an answer has lacked between two that it had.
@@ -108,7 +110,8 @@ impl Archive {
             (from, to) = (from.saturating_add_signed(start * unit), to.saturating_add_signed(end * unit));
         }
         let delay_ms = plan.delay_ms.max(if let Whim::Late(by_ms) = whim { by_ms } else { 0 });
-        let all = select(request, (from, to), now_ms - delay_ms, plan, venue);
+        let mut all = select(request, (from, to), now_ms - delay_ms, plan, venue);
+        all.retain(|index| self.withheld != Some((venue.messages[*index].symbol, venue.messages[*index].number)));
         let (mut items, mut next) = page_of(all, page, plan);
         match whim {
             Whim::Empty => (items, next) = (Vec::new(), None),

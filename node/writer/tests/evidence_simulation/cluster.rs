@@ -93,7 +93,10 @@ pub(crate) struct Cluster {
 impl Cluster {
     pub(crate) fn new(mode: Mode, seed: u64) -> Self {
         let mut prng = Prng::new(seed * 3 + mode as u64);
-        let plan = Plan::draw(mode, &mut prng);
+        Self::with_plan(Plan::draw(mode, &mut prng), prng)
+    }
+
+    pub(crate) fn with_plan(plan: Plan, prng: Prng) -> Self {
         let mut cluster = Self {
             venue: Venue::new(&plan),
             kafka: Kafka::new(plan.partitions),
@@ -385,7 +388,10 @@ impl Cluster {
     fn execute(&mut self, node: usize, output: WriterOutput, now: Now) {
         match output {
             WriterOutput::Open(plan) => self.after(node, 30, NodeStep::Open(plan)),
-            WriterOutput::Write(batches) => self.after(node, 20, NodeStep::Commit(self.nodes[node].producer, batches)),
+            WriterOutput::Write(batches) => {
+                let after_ms = 20 + self.kafka.delays_commits_until_ms.saturating_sub(self.now_ms);
+                self.after(node, after_ms, NodeStep::Commit(self.nodes[node].producer, batches));
+            }
             WriterOutput::Close => self.nodes[node].producer = 0,
             WriterOutput::EndRelay => self.break_relay(),
             WriterOutput::Reconnect { .. } => self.disconnect(node),

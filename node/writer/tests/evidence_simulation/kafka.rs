@@ -41,6 +41,7 @@ pub(crate) struct Kafka {
     pub(crate) checkpoints: Vec<HistoryEntry>,
     next_checkpoint_offset: i64,
     pub(crate) refuses_checkpoints_until_ms: u64,
+    pub(crate) delays_commits_until_ms: u64,
 }
 
 impl Kafka {

@@ -9,6 +9,7 @@ mod agenda;
 mod archive;
 mod cluster;
 mod connections;
+mod examples;
 mod kafka;
 mod oracle;
 mod plan;
@@ -61,10 +62,20 @@ fn a_misbehaving_archive_causes_no_false_claim_and_no_duplicate() {
 }
 
 #[test]
-fn a_requested_period_whose_records_retention_has_removed_is_not_called_filled() {
-    let mut cluster = Cluster::new(Mode::Misbehaving, 17_687);
-    cluster.run();
-    assert_eq!(cluster.oracle.violations.first(), None);
+fn the_seeds_that_have_exposed_a_defect_pass() {
+    for (mode, seed, case) in [
+        (Mode::Misbehaving, 17_687, "retention has removed the records of a requested period"),
+        (Mode::Misbehaving, 19_897, "an answer ends before the last record that precedes the gap"),
+        (Mode::Recovering, 9_423, "a divided request by cursor reaches to the present"),
+        (Mode::Recovering, 23_421, "another fill writes lower numbers after the survey"),
+        (Mode::WrongClocks, 301, "a gap is extended beyond a record whose time was ahead"),
+        (Mode::WrongClocks, 712, "the records around missing numbers have the times of two clocks"),
+        (Mode::WrongClocks, 1_840, "a standby's record from before a refusal has a time after it"),
+    ] {
+        let mut cluster = Cluster::new(mode, seed);
+        cluster.run();
+        assert_eq!(cluster.oracle.violations.first(), None, "{case}");
+    }
 }
 
 #[test]
@@ -75,4 +86,9 @@ fn every_gap_is_filled_once_the_archive_behaves() {
 #[test]
 fn lost_checkpoints_and_wrong_clocks_never_make_a_lost_message_complete() {
     run(Mode::LosingEvidence, "lost_checkpoints");
+}
+
+#[test]
+fn a_gap_that_is_filled_while_clocks_are_set_has_its_messages() {
+    run(Mode::WrongClocks, "clocks_are_set");
 }

@@ -28,6 +28,9 @@ pub(crate) struct Tally {
     pub(crate) complete_s: u64,
     pub(crate) filled_gaps: u64,
     open_gaps: u64,
+    /// The open gaps that no archive can fill: those of book updates, and those without a cursor before them.
+    open_of_books: u64,
+    open_without_cursor: u64,
     pub(crate) requests: u64,
     /// The number of messages that fills have written.
     pub(crate) written: u64,
@@ -42,6 +45,8 @@ impl Tally {
         self.complete_s += other.complete_s;
         self.filled_gaps += other.filled_gaps;
         self.open_gaps += other.open_gaps;
+        self.open_of_books += other.open_of_books;
+        self.open_without_cursor += other.open_without_cursor;
         self.requests += other.requests;
         self.written += other.written;
         self.books += other.books;
@@ -121,8 +126,7 @@ impl Cluster {
             }
         }
         // Only the records' own times say what retention has removed, so with wrong clocks a fill may write that again.
-        let may_be_removed =
-            earlier.is_some() && self.plan.mode == Mode::LosingEvidence && self.kafka.has_removed(payload);
+        let may_be_removed = earlier.is_some() && self.plan.mode.sets_clocks() && self.kafka.has_removed(payload);
         if !may_be_removed && earlier.is_some_and(|was_delivered| !was_delivered || !is_delivered) {
             self.violate(format!("a fill has caused a duplicate: {}", text()));
         }
@@ -165,9 +169,12 @@ impl Cluster {
             return;
         }
         let (filled, open): (Vec<&GapRecord>, Vec<_>) = history.gaps().map(|(gap, _)| gap).partition(|gap| gap.filled);
+        // A gap that is widened for a clock can begin before the stream, and `coverage` does not call that part filled.
+        let began_ms = history.began_ms().filter(|_| self.plan.mode.sets_clocks()).unwrap_or(0);
         let (mut skipped, mut denied, mut lost) = (false, false, None);
-        for (index, message) in
-            self.missing().filter(|(_, it)| it.is_trade && !open.iter().any(|gap| concerns(gap, it)))
+        for (index, message) in self
+            .missing()
+            .filter(|(_, it)| it.is_trade && it.sent_ms >= began_ms && !open.iter().any(|gap| concerns(gap, it)))
         {
             if !filled.iter().any(|gap| concerns(gap, message) && (!message.is_omitted || !gap.numbers.is_empty())) {
                 continue;
@@ -251,7 +258,10 @@ impl Cluster {
             self.judge_complete(&history, now_ms.saturating_add_signed(ahead_ms));
         }
         let history = history_of(&self.kafka.checkpoints);
+        let open = || history.gaps().map(|(gap, _)| gap).filter(|gap| !gap.filled);
+        self.oracle.tally.open_without_cursor = open().filter(|gap| !self.can_be_asked(gap)).count() as u64;
         let tally = &mut self.oracle.tally;
+        tally.open_of_books = open().filter(|gap| !gap.is_fillable()).count() as u64;
         tally.complete_s = history.complete(now_ms).iter().map(|period| period.end - period.start).sum::<u64>() / 1_000;
         tally.filled_gaps = history.gaps().filter(|(gap, _)| gap.filled).count() as u64;
         tally.open_gaps = history.gaps().count() as u64 - tally.filled_gaps;

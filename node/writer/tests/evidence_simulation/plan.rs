@@ -29,6 +29,14 @@ pub(crate) enum Mode {
     Recovering,
     /// Checkpoint records are lost, and the nodes' clocks are set.
     LosingEvidence,
+    /// Only the clocks are set, so the filled gaps are judged too.
+    WrongClocks,
+}
+
+impl Mode {
+    pub(crate) fn sets_clocks(self) -> bool {
+        matches!(self, Self::LosingEvidence | Self::WrongClocks)
+    }
 }
 
 /// How the archive is asked.
@@ -56,6 +64,7 @@ pub(crate) struct Plan {
     pub(crate) access: Access,
     pub(crate) symbols: Vec<SymbolPlan>,
     pub(crate) feeds: u8,
+    pub(crate) buffer_bytes_max: usize,
     pub(crate) partitions: usize,
     pub(crate) latency_ms: [u64; 2],
     pub(crate) distinct: Distinct,
@@ -98,6 +107,7 @@ impl Plan {
             access: Access { addressing, paging, is_per_symbol, limit },
             symbols: (0..=prng.below(NAMES.len())).map(|index| symbol(index, prng)).collect(),
             feeds: pick(prng, &[1, 2, 2, 2]),
+            buffer_bytes_max: 1 << 28,
             partitions: pick(prng, &[1, 1, 3]),
             latency_ms: [0; 2].map(|_| 1 + prng.below(150) as u64),
             distinct: if addressing == Numbers { Distinct::Numbered } else { pick(prng, &numbered) },
@@ -137,7 +147,7 @@ impl Plan {
             commit_interval_us: Some(100_000),
             behind_ms_max: 5_000,
             age_ms_max: 0,
-            buffer_bytes_max: 1 << 28,
+            buffer_bytes_max: self.buffer_bytes_max,
             when_full: WhenFull::DropOldest,
             tells_gaps: false,
             has_history: true,
@@ -182,14 +192,16 @@ impl Cluster {
     pub(crate) fn run(&mut self) {
         self.note(|| format!("{:?}", self.plan));
         self.run_ms(CREATED_MS);
-        if self.plan.mode == Mode::LosingEvidence && self.prng.chance(0.5) {
+        if self.plan.mode.sets_clocks() && self.prng.chance(0.5) {
             self.set_clock();
         }
         self.start_all();
         self.run_ms(15_000);
         for _ in 0..3 + self.prng.below(3) {
-            if self.plan.mode == Mode::LosingEvidence {
-                self.lose_evidence();
+            match self.plan.mode {
+                Mode::LosingEvidence => self.lose_evidence(),
+                Mode::WrongClocks => self.set_clock(),
+                Mode::Misbehaving | Mode::Recovering => {}
             }
             self.fault();
             let pause_ms = pick(&mut self.prng, &[500, 6_000, 9_000, 15_000, 40_000]);
@@ -228,7 +240,7 @@ impl Cluster {
                 self.note(|| format!("retention empties partition {partition}"));
                 self.kafka.expire(partition);
             }
-            11 if self.plan.mode != Mode::LosingEvidence => {
+            11 if !self.plan.mode.sets_clocks() => {
                 let from_ms = START_MS + CREATED_MS + self.prng.below((self.now_ms - CREATED_MS) as usize) as u64;
                 self.request_fill((from_ms, (from_ms + length_ms).min(START_MS + self.now_ms)));
             }

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    ops::Range,
     sync::Arc,
 };
 
@@ -34,12 +35,10 @@ pub(super) struct Hole {
 }
 
 /// A report about sequence numbers.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SequenceReport {
     /// True: messages are missing. False: messages that were reported missing have arrived.
     pub(crate) is_gap: bool,
-    /// No number is missing any more between these receive times.
-    pub(crate) is_filled: bool,
     pub(crate) text: String,
     /// Such as `BTCUSDT 5 to 11, ETHUSDT 7`.
     pub(crate) numbers: String,
@@ -67,6 +66,8 @@ struct RangeList {
     named: Vec<String>,
     unnamed: u64,
     by_channel: BTreeMap<Symbol, Intervals>,
+    /// The number of ranges that have been added to `by_channel`, without those that only extended one.
+    listed: usize,
     summed: EventSummary,
 }
 
@@ -149,22 +150,12 @@ impl SequenceHoles {
         while self.unreported.front().is_some_and(|(since_ms, _)| now_ms.saturating_sub(*since_ms) >= wait_ms) {
             self.give_up(0);
         }
-        let lost = self.lost.due(now_ms).map(|(count, numbers, by_channel, read_ms)| SequenceReport {
-            by_channel,
-            is_gap: true,
-            is_filled: false,
-            text: format!(
-                "no subscription has delivered these sequence numbers: {numbers}; their messages were sent {}",
-                between(read_ms.0, read_ms.1)
-            ),
-            numbers,
-            count,
-            read_ms,
-        });
-        let late = self.late.due(now_ms).map(|(count, numbers, by_channel, read_ms)| SequenceReport {
+        let lost = self.lost.due(now_ms).map(SequenceReport::missing);
+        // Numbers can close only a gap that has been reported.
+        let late = self.lost.named.is_empty().then(|| self.late.due(now_ms)).flatten();
+        let late = late.map(|(count, numbers, by_channel, read_ms)| SequenceReport {
             by_channel,
             is_gap: false,
-            is_filled: self.holes.values().all(|hole| hole.read_ms.1 < read_ms.0 || hole.read_ms.0 > read_ms.1),
             text: format!("sequence numbers reported missing have arrived and are written out of order: {numbers}"),
             numbers,
             count,
@@ -177,12 +168,35 @@ impl SequenceHoles {
 /// The count of numbers, their text, their ranges, and the receive times around them.
 type DueRanges = (u64, String, BTreeMap<Symbol, Intervals>, (u64, u64));
 
+impl SequenceReport {
+    /// Returns one report of these missing ranges, each with its channel and the receive times around it.
+    pub(crate) fn of_missing(ranges: Vec<(Symbol, Range<u64>, (u64, u64))>) -> Option<Self> {
+        let mut list = RangeList::default();
+        for (name, numbers, read_ms) in ranges {
+            let hole = Hole { name, to: numbers.end - 1, read_ms, since_ms: 0 };
+            list.add(&hole, numbers.start, hole.to);
+        }
+        list.due(0).map(Self::missing)
+    }
+
+    fn missing((count, numbers, by_channel, read_ms): DueRanges) -> Self {
+        let text = format!(
+            "no subscription has delivered these sequence numbers: {numbers}; their messages were sent {}",
+            between(read_ms.0, read_ms.1)
+        );
+        Self { is_gap: true, text, numbers, by_channel, count, read_ms }
+    }
+}
+
 impl RangeList {
     fn add(&mut self, hole: &Hole, from: u64, to: u64) {
         let (first_ms, last_ms) = hole.read_ms;
         self.summed.add((to - from).saturating_add(1), first_ms, last_ms, "");
-        if self.unnamed < LISTED_MAX as u64 {
-            self.by_channel.entry(Arc::clone(&hole.name)).or_default().add(from..to.saturating_add(1));
+        if self.listed < LISTED_MAX {
+            let ranges = self.by_channel.entry(Arc::clone(&hole.name)).or_default();
+            let before = ranges.len();
+            ranges.add(from..to.saturating_add(1));
+            self.listed += usize::from(ranges.len() > before);
         } else {
             self.by_channel.clear();
         }
@@ -196,6 +210,7 @@ impl RangeList {
 
     fn due(&mut self, now_ms: u64) -> Option<DueRanges> {
         let (count, from_ms, to_ms) = self.summed.due(now_ms)?;
+        self.listed = 0;
         let mut numbers = std::mem::take(&mut self.named).join(", ");
         let unnamed = std::mem::take(&mut self.unnamed);
         if unnamed > 0 {
@@ -270,15 +285,16 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_filled_only_when_all_its_numbers_have_arrived() {
+    fn an_arrival_follows_the_report_of_its_loss_and_lists_all_its_numbers() {
         let mut holes = SequenceHoles::default();
-        holes.push(1, 5, hole(9, 0));
+        holes.push(1, 1, hole(1, 0));
         holes.due_reports(WAIT_MS, WAIT_MS);
-        for (arrived, now_ms, is_filled) in [(range(5, 7), 60_000, false), (range(8, 9), 120_000, true)] {
-            holes.fill(arrived);
-            let reports = holes.due_reports(WAIT_MS, now_ms);
-            assert_eq!(reports.iter().map(|report| report.is_filled).collect::<Vec<_>>(), [is_filled]);
-        }
+        holes.push(1, 5, hole(9_999, WAIT_MS));
+        holes.due_reports(WAIT_MS, 2 * WAIT_MS);
+        (5..10_000).for_each(|number| holes.fill(range(number, number)));
+        assert_eq!(holes.due_reports(WAIT_MS, 3 * WAIT_MS), []);
+        let [lost, late] = &holes.due_reports(WAIT_MS, 60_000)[..] else { panic!("two reports") };
+        assert!(lost.is_gap && late.by_channel["btc"].covers(5..10_000));
     }
 
     #[test]

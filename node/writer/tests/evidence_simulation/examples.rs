@@ -1,0 +1,90 @@
+//! Single cases that the seeds draw rarely or never. The archive answers for a busy and a quiet symbol at once.
+
+use twinfeed_dedup::Distinct;
+use twinfeed_writer::fill::{Addressing, PageOrder};
+
+use crate::{
+    cluster::{Cluster, Step},
+    kafka::history_of,
+    plan::{Access, Mode, Plan, SymbolPlan},
+    prng::Prng,
+    venue::{NAMES, member, number},
+};
+
+const QUIET: usize = 1;
+
+fn cluster(addressing: Addressing) -> Cluster {
+    let mut prng = Prng::new(1);
+    let plan = Plan {
+        access: Access { addressing, paging: PageOrder::None, is_per_symbol: false, limit: 1_000 },
+        symbols: [700, 1 << 40].map(|interval_ms| SymbolPlan { interval_ms, listed_ms: 0, old_trades: 0 }).into(),
+        distinct: Distinct::Numbered,
+        has_books: false,
+        misbehaviour: 0.0,
+        delay_ms: 0,
+        is_newest_first: false,
+        period_ms_max: None,
+        ..Plan::draw(Mode::Misbehaving, &mut prng)
+    };
+    Cluster::with_plan(plan, prng)
+}
+
+fn trade_after(cluster: &mut Cluster, ms: u64) {
+    cluster.agenda.enter(cluster.now_ms + ms, Step::Publish { symbol: QUIET, is_trade: true });
+}
+
+/// Returns the missing numbers of each open gap, as JSON.
+fn open_gaps(cluster: &Cluster) -> Vec<String> {
+    let history = history_of(&cluster.kafka.checkpoints);
+    history
+        .gaps()
+        .filter(|(gap, _)| !gap.filled)
+        .map(|(gap, _)| serde_json::to_string(&gap.numbers).expect("JSON"))
+        .collect()
+}
+
+#[test]
+fn a_number_that_a_filled_gap_lacks_is_a_gap_from_the_next_record_of_its_channel_until_it_arrives() {
+    // The first trade precedes the outage, or lies within it.
+    for (addressing, first_ms) in
+        [(Addressing::Period, 15_000), (Addressing::Period, 35_000), (Addressing::Cursor, 15_000)]
+    {
+        let mut cluster = cluster(addressing);
+        cluster.archive.withheld = Some((QUIET, 2));
+        trade_after(&mut cluster, first_ms);
+        trade_after(&mut cluster, 40_000);
+        cluster.start_all();
+        cluster.run_ms(30_000);
+        cluster.restart_all(20_000);
+        cluster.run_ms(90_000);
+        cluster.restart_all(1_000);
+        cluster.run_ms(40_000);
+        assert_eq!(open_gaps(&cluster), [""; 0], "{addressing:?}, {first_ms}: nothing shows the loss yet");
+
+        trade_after(&mut cluster, 0);
+        cluster.run_ms(3_000);
+        assert_eq!(open_gaps(&cluster), [r#"{"BBB":[[2,3]]}"#], "{addressing:?}, {first_ms}");
+
+        cluster.archive.withheld = None;
+        cluster.run_ms(90_000);
+        assert_eq!(open_gaps(&cluster), [""; 0], "{addressing:?}, {first_ms}");
+        let payloads = cluster.kafka.records.iter().map(|it| &it.record.payload);
+        let quiet = payloads.filter(|it| member(it, "s") == Some(NAMES[QUIET]));
+        assert_eq!(quiet.filter_map(|it| number(it, "n")).collect::<Vec<_>>(), [1, 3, 2]);
+    }
+}
+
+#[test]
+fn the_messages_that_a_full_buffer_has_dropped_are_filled_although_the_merge_knows_them() {
+    for distinct in [Distinct::None, Distinct::All, Distinct::Numbered] {
+        let mut cluster = cluster(Addressing::Period);
+        (cluster.plan.distinct, cluster.plan.feeds, cluster.plan.buffer_bytes_max) = (distinct, 1, 4_000);
+        cluster.start_all();
+        cluster.run_ms(20_000);
+        cluster.kafka.delays_commits_until_ms = 40_000;
+        cluster.run_ms(150_000);
+        assert_eq!(cluster.oracle.violations.first(), None, "{distinct:?}");
+        assert_eq!(cluster.unsettled(40_000), None, "{distinct:?}");
+        assert_ne!(cluster.oracle.tally.written, 0, "{distinct:?}");
+    }
+}
