@@ -15,6 +15,10 @@ use super::{
     search::{LedgerRecord, PartitionHistory},
 };
 
+/// How far a writer's clock is assumed to be behind at most. Its records do not show that, and their times may then lie before a
+/// gap that only removed records have listed.
+const CLOCK_BEHIND_MS_MAX: u64 = 120_000;
+
 /// What the headers say. Times are Unix milliseconds.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Evidence {
@@ -68,16 +72,18 @@ impl Evidence {
         let intact_epoch = if may_lack_records { u64::MAX } else { trimmed.max().unwrap_or(0) };
 
         let mut evidence = Self::default();
-        let mut run: Option<(u64, u64)> = None;
+        let margin_ms = if partitions.iter().any(|it| it.is_trimmed) { CLOCK_BEHIND_MS_MAX } else { 0 };
+        let after_margin = |at_ms: u64| if at_ms == 0 { 0 } else { at_ms.saturating_add(margin_ms) };
+        let mut run: Option<(u64, u64)> = baseline.and_then(|it| Some((it.epoch, it.through_ms?)));
         for ((sample, is_credible), floor_ms) in samples.iter().zip(&credible).zip(floors) {
             if !is_credible || !sample.has_ledger {
                 run = None;
                 continue;
             }
             let continued = run.filter(|(epoch, _)| *epoch == sample.epoch || *epoch >= intact_epoch);
-            let from_ms = continued.map_or(sample.clock_ms, |(_, from_ms)| from_ms).max(floor_ms);
+            let from_ms = continued.map_or(after_margin(sample.clock_ms), |(_, from_ms)| from_ms).max(floor_ms);
             run = Some((sample.epoch, from_ms));
-            evidence.shown.add(from_ms.max(reports.unknown_until_ms)..sample.through_ms);
+            evidence.shown.add(from_ms.max(after_margin(reports.unknown_until_ms))..sample.through_ms);
             evidence.through_ms = evidence.through_ms.max(Some(sample.through_ms).filter(|ms| *ms > 0));
             evidence.written_ms = evidence.written_ms.max(Some(sample.clock_ms));
         }
@@ -88,6 +94,9 @@ impl Evidence {
             evidence.overstated.extend(through_ms.map(|through_ms| (gap.from_ms..gap.to_ms, through_ms)));
         }
         evidence.listed = reports.into_gaps();
+        for estimated in evidence.listed.iter().filter(|gap| gap.cause == GapCause::Unknown) {
+            evidence.shown.remove(estimated.to_ms..after_margin(estimated.to_ms));
+        }
         evidence
     }
 

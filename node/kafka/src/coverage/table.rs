@@ -187,6 +187,10 @@ impl Question {
         evidence.add_to(&mut history, &holes);
         let history = self.narrowed(history, evidence);
         let mut gaps: Vec<CoverageRow> = history.gaps().map(|(gap, _)| CoverageRow::of_gap(gap)).collect();
+        // A gap that was widened for a wrong clock can begin before the stream, and its fill does not reach back so far.
+        for gap in gaps.iter_mut().filter(|gap| matches!(gap.state, PeriodState::Gap { is_filled: true, .. })) {
+            gap.from_ms = gap.from_ms.max(history.began_ms().filter(|ms| *ms < gap.to_ms).unwrap_or(0));
+        }
         let through_ms = history.last_checkpoint(self.now_ms).and_then(|it| it.through_ms).max(evidence.through_ms);
         if let Some(from_ms) = through_ms.filter(|ms| *ms < self.now_ms && self.is_down(&history, evidence)) {
             let state = PeriodState::Gap { cause: GapCause::NotSubscribed, is_filled: false };

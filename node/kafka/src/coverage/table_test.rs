@@ -246,15 +246,16 @@ fn after_compaction_the_time_between_two_epochs_is_unknown() {
 #[test]
 fn a_gap_that_only_a_trimmed_partition_has_listed_does_not_become_complete() {
     let mut topic = Topic::default();
-    topic.write(1, 1_000, &[]).write(1, 2_000, &[]).write(0, 4_000, &[outage(2_500, 3_500)]);
-    let checkpoint = topic.checkpoint([(1_000, 2_500), (3_500, 4_000)]);
-    topic.move_to_another_node().write(1, 5_000, &[]).write(0, 6_000, &[]).trim(0, 5_000);
-    let expected = [(1_000, 1_900, COMPLETE), (1_900, 5_000, UNKNOWN), (5_000, 5_900, COMPLETE)];
-    assert_eq!(topic.states(1_000)[..3], expected);
+    topic.write(1, 1_000, &[]).write(1, 200_000, &[]).write(0, 400_000, &[outage(250_000, 350_000)]);
+    let checkpoint = topic.checkpoint([(1_000, 250_000), (350_000, 400_000)]);
+    topic.move_to_another_node().write(1, 500_000, &[]).write(0, 700_000, &[]).trim(0, 500_000);
+    let states = |topic: &Topic| states(&topic.answer(&question(150_000..701_000), false, 0));
+    let expected = [(150_000, 199_900, COMPLETE), (199_900, 620_000, UNKNOWN), (620_000, 699_900, COMPLETE)];
+    assert_eq!(states(&topic)[..3], expected);
 
-    topic.record(checkpoint).record_gap(outage(2_500, 3_500).record());
-    let expected = [(1_000, 2_500, COMPLETE), (2_500, 3_500, open(GapCause::NotSubscribed)), (3_500, 4_000, COMPLETE)];
-    assert_eq!(topic.states(1_000)[..3], expected);
+    topic.record(checkpoint).record_gap(outage(250_000, 350_000).record());
+    let gap = (250_000, 350_000, open(GapCause::NotSubscribed));
+    assert_eq!(states(&topic)[..3], [(150_000, 250_000, COMPLETE), gap, (350_000, 400_000, COMPLETE)]);
 }
 
 #[test]
@@ -332,24 +333,47 @@ fn gaps_of_different_symbols_stay_apart_and_keep_their_details() {
     assert_eq!(details, [(3_000, 1, 4, ""), (3_200, 1, 2, "late")]);
 }
 
-/// One second of a stream's life.
+#[test]
+fn a_filled_gap_of_one_symbol_does_not_hide_an_outage_that_only_the_headers_list() {
+    let mut topic = Topic::default();
+    let refusal = GapRecord::new(1_500, 5_000, GapCause::SymbolRefused);
+    topic.write(0, 1_000, &[]).write(0, 4_000, &[outage(2_500, 3_500)]).write(0, 9_000, &[]);
+    topic.record_gap(GapRecord { symbols: ["A".into()].into(), filled: true, ..refusal });
+    assert_eq!(topic.gaps()[1..], [(2_500, 3_500, open(GapCause::NotSubscribed))]);
+}
+
+#[test]
+fn the_time_before_the_stream_is_not_filled() {
+    let mut topic = recorded(false);
+    topic.record_gap(GapRecord { filled: true, ..outage(200, 3_000).record() });
+    assert_eq!(topic.states(0)[0], (0, 1_000, UNKNOWN));
+}
+
+/// When the stream of [`live`] begins.
+const BEGAN_MS: u64 = 100_000;
+
+/// One record of a stream's life.
 #[derive(Debug, Clone, Copy)]
 struct Step {
     partition: usize,
     /// 0 and 1 lose a message, 1 and 2 move the stream to another node, and 3 steps the clock.
     event: u8,
-    ahead_ms: u64,
+    after_ms: u64,
+    ahead_ms: i64,
     has_checkpoint: bool,
     keeps_checkpoint: bool,
     keeps_gap: bool,
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let ahead_ms = prop::sample::select(vec![0, 0, 5_000, 60_000]);
-    (0..5_usize, 0..9_u8, ahead_ms, any::<[bool; 3]>()).prop_map(|(partition, event, ahead_ms, flags)| {
-        let [has_checkpoint, keeps_checkpoint, keeps_gap] = flags;
-        Step { partition: partition / 4, event, ahead_ms, has_checkpoint, keeps_checkpoint, keeps_gap }
-    })
+    let ahead_ms = prop::sample::select(vec![-60_000, -5_000, 0, 0, 0, 5_000, 60_000]);
+    let after_ms = prop::sample::select(vec![1_000, 1_000, 20_000, 70_000]);
+    (0..5_usize, 0..9_u8, after_ms, ahead_ms, any::<[bool; 3]>()).prop_map(
+        |(partition, event, after_ms, ahead_ms, flags)| {
+            let [has_checkpoint, keeps_checkpoint, keeps_gap] = flags;
+            Step { partition: partition / 4, event, after_ms, ahead_ms, has_checkpoint, keeps_checkpoint, keeps_gap }
+        },
+    )
 }
 
 /// Returns what these steps leave in Kafka, and when the lost messages were sent. Like an owner that has compared its clock
@@ -359,19 +383,26 @@ fn live(steps: &[Step]) -> (Topic, Vec<u64>) {
     let mut lost = Vec::new();
     let mut excluded = Intervals::default();
     let mut ahead_ms = 0;
-    let mut part = (1, 1_000);
-    for (at_ms, step) in (1..).map(|second| second * 1_000).zip(steps) {
+    let mut part = (1, BEGAN_MS);
+    let (mut at_ms, mut inherited_ms, mut through_ms) = (BEGAN_MS, 0, 0);
+    let mut flagged = Vec::new();
+    for step in steps {
+        at_ms += step.after_ms;
         if matches!(step.event, 1 | 2) {
             topic.move_to_another_node();
+            inherited_ms = through_ms;
         }
         if matches!(step.event, 1..=3) {
             ahead_ms = step.ahead_ms;
         }
-        let gaps = Vec::from_iter((step.event <= 1).then(|| outage(at_ms - 700, at_ms - 300 + ahead_ms)));
+        let own_ms = at_ms.saturating_add_signed(ahead_ms);
+        through_ms = (at_ms.min(own_ms) - 800).max(inherited_ms);
+        let gaps = Vec::from_iter((step.event <= 1).then(|| outage(through_ms + 100, at_ms.max(own_ms) - 300)));
+        flagged.extend(&gaps);
         topic.write(step.partition, at_ms, &gaps);
         let record = topic.last(step.partition);
-        record.received_ms += ahead_ms;
-        record.complete_through_ms = at_ms - 800;
+        record.received_ms = own_ms;
+        record.complete_through_ms = through_ms;
         for gap in gaps {
             lost.push(at_ms - 500);
             excluded.add(gap.from_ms..gap.to_ms);
@@ -380,36 +411,42 @@ fn live(steps: &[Step]) -> (Topic, Vec<u64>) {
             }
         }
         if step.has_checkpoint {
-            let complete: Vec<(u64, u64)> = excluded.outside(part.1..at_ms).into();
+            let complete: Vec<(u64, u64)> = excluded.outside(part.1..through_ms).into();
             let checkpoint = Checkpoint {
                 part: part.0,
-                at_ms: at_ms + ahead_ms,
-                clock_ahead_ms: Some(ahead_ms as i64),
-                through_ms: Some(at_ms),
-                began_ms: (part.0 == 1 && topic.epoch == 0).then_some(1_000),
+                at_ms: own_ms,
+                clock_ahead_ms: Some(ahead_ms),
+                through_ms: Some(through_ms),
+                flagged: flagged.clone(),
+                began_ms: (part.0 == 1 && topic.epoch == 0).then_some(BEGAN_MS),
                 ..topic.checkpoint(complete)
             };
             if step.keeps_checkpoint {
                 topic.record(checkpoint);
             }
-            part = (part.0 + 1, at_ms);
+            part = (part.0 + 1, through_ms.max(part.1));
         }
     }
     (topic, lost)
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, rng_seed: RngSeed::Fixed(65), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 10_000, rng_seed: RngSeed::Fixed(65), ..ProptestConfig::default() })]
 
     #[test]
     fn no_removal_and_no_clock_step_makes_a_lost_message_complete(
         steps in prop::collection::vec(step(), 1..30),
-        starts in [-20_000..32_000_i64, -20_000..32_000_i64],
-        from_ms in 0..10_000_u64,
-        now_ms in 31_000..120_000_u64,
+        trimmed_percent in [-60..110_i64, -60..110_i64],
+        skipped_percent in 0..60_u64,
+        later_ms in 1_000..90_000_u64,
     ) {
         let (mut topic, lost) = live(&steps);
-        topic.trim(0, starts[0].max(0)).trim(1, starts[1].max(0));
+        let length_ms: u64 = steps.iter().map(|step| step.after_ms).sum();
+        for (partition, percent) in trimmed_percent.into_iter().enumerate().filter(|(_, percent)| *percent > 0) {
+            topic.trim(partition, BEGAN_MS as i64 + length_ms as i64 * percent / 100);
+        }
+        let now_ms = BEGAN_MS + length_ms + later_ms;
+        let from_ms = BEGAN_MS + length_ms * skipped_percent / 100 - 1_000;
         let rows = topic.answer(&question(from_ms..now_ms), false, 0);
         for row in rows.iter().filter(|row| row.state == COMPLETE) {
             prop_assert!(!lost.iter().any(|at_ms| (row.from_ms..row.to_ms).contains(at_ms)), "{:?}", states(&rows));
