@@ -17,7 +17,10 @@ use twinfeed_writer::{
 
 use super::store::{self, Store, Stores, no_thread, sentence};
 use crate::{
-    coverage::{Coverage, Evidence, PartitionHistory, Question, SHORT_RANGE_OFFSETS, SILENCE_MS, baseline, written_ms},
+    coverage::{
+        Coverage, CoverageRow, Evidence, PartitionHistory, Question, SHORT_RANGE_OFFSETS, SILENCE_MS, baseline,
+        written_ms,
+    },
     kafka::{
         blocking::{spawn, time_left},
         error::{Error, RequestTimer, rejected},
@@ -35,6 +38,10 @@ const READ_MAX: Duration = Duration::from_secs(3_600);
 /// Such a read fails if Kafka does not answer a lookup for this long. The owner then reports that, and tries again.
 const LOOKUP_MAX: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// A busy stream's committed headers are expected to call a time complete this long after it.
+const HEADER_DELAY: Duration = Duration::from_secs(3);
+/// During a search of the headers, the checkpoints are read again at this interval.
+const REREAD_PAUSE: Duration = Duration::from_secs(3);
 /// A stream that has continued after a checkpoint is expected to have a record within this many offsets.
 const CONTINUATION_OFFSETS: i64 = 4_096;
 
@@ -76,6 +83,11 @@ pub async fn recall(options: Options, location: Arc<StreamLocation>, plan: Recal
         // The owner's producer has just read the topics' configurations.
         history.is_compacted = location.topics().any(|topic| options.topics.limits(topic).is_compacted());
         return Ok(history);
+    }
+    // After a takeover from release 0.2.0, only the new owner's next records show the moments before its own checkpoints begin.
+    if holes.covers(until_ms.saturating_sub(1)..until_ms) {
+        let passed = Duration::from_millis(now_ms.saturating_sub(until_ms));
+        tokio::time::sleep(HEADER_DELAY.saturating_sub(passed)).await;
     }
     let since_ms = first_hole_ms.or(baseline.as_ref().and_then(|it| it.through_ms)).unwrap_or(0).max(plan.since_ms);
     read_for_owner(options, &Arc::clone(&location), since_ms, move |reader| {
@@ -120,13 +132,53 @@ pub async fn scan(
 
 /// Returns what is known about a period. The caller limits how many of these run at once.
 pub async fn coverage(options: Options, request: CoverageRequest, deadline: Instant) -> Result<Coverage, Error> {
-    let CoverageRequest { location, window, now_ms, created_at_ms, is_halted, has_gap_topic } = request;
-    let question = Question { window, now_ms, created_at_ms, is_halted };
-    let (history, checkpoint_problem) = match read_until(&options, location.stream(), deadline).await {
+    let CoverageRequest { now_ms, created_at_ms, is_halted, .. } = request;
+    let question = Question { window: request.window.clone(), now_ms, created_at_ms, is_halted };
+    let stream = request.location.stream();
+    let (mut history, checkpoint_problem) = match read_until(&options, stream, deadline).await {
         Ok(history) => (history, None),
         Err(error @ Error::Rejected { .. }) => (History::default(), Some(sentence(error))),
         Err(error) => return Err(error),
     };
+    // Until a resumed stream has a checkpoint, a search passes all that others have written to its topic meanwhile.
+    loop {
+        let start_ms = search_start_ms(&question, &history);
+        history = tokio::select! {
+            rows = search_rows(options.clone(), &request, question.clone(), history, deadline) => {
+                return Ok(Coverage { rows: rows?, checkpoint_problem });
+            }
+            newer = history_beyond(&options, stream, &question, start_ms), if checkpoint_problem.is_none() => newer,
+        };
+    }
+}
+
+/// Returns the time of the checkpoint from which the headers have to be searched, or the highest time if they need not be.
+fn search_start_ms(question: &Question, history: &History) -> u64 {
+    let Some(hole) = question.holes(history).iter().next() else { return u64::MAX };
+    baseline(history, hole.start, u64::MAX, question.now_ms).and_then(|it| it.through_ms).unwrap_or(0)
+}
+
+/// Waits until the checkpoints let a search begin after `start_ms`.
+async fn history_beyond(options: &Options, stream: u64, question: &Question, start_ms: u64) -> History {
+    loop {
+        tokio::time::sleep(REREAD_PAUSE).await;
+        if let Ok(history) = store::read(options, stream).await
+            && search_start_ms(question, &history) > start_ms
+        {
+            return history;
+        }
+    }
+}
+
+/// Completes a history with what the headers say, and returns its rows.
+async fn search_rows(
+    options: Options,
+    request: &CoverageRequest,
+    question: Question,
+    history: History,
+    deadline: Instant,
+) -> Result<Vec<CoverageRow>, Error> {
+    let CoverageRequest { ref location, now_ms, has_gap_topic, .. } = *request;
     let scope = |since_ms| {
         let scope = location.since(since_ms, now_ms);
         scope.ok_or_else(|| rejected("the period", "the connector has too many time-based topics in it"))
@@ -158,7 +210,7 @@ pub async fn coverage(options: Options, request: CoverageRequest, deadline: Inst
                     }
                 };
             }
-            Ok(Coverage { rows: question.rows(history, &evidence, retained_ms), checkpoint_problem })
+            Ok(question.rows(history, &evidence, retained_ms))
         })
     })
     .await
