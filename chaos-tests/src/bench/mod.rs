@@ -31,6 +31,8 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 pub use self::peers::Part;
+#[doc(hidden)]
+pub use self::peers::coverage::run as run_coverage;
 use self::{
     baseline::BaselineThroughput,
     figure::Figure,

@@ -117,6 +117,8 @@ enum Command {
         #[arg(long, default_value_t = 3, value_parser = value_parser!(u16).range(1..))]
         rounds: u16,
     },
+    /// Benchmark checkpoints and `wsctl connector coverage` in a cluster of 1,000 streams.
+    BenchCoverage,
     /// Compare throughput and latency with the older release in TWINFEED_BIN_TWINFEED_OLD.
     Compare {
         /// Number of measurements per build. A pair takes about a minute.
@@ -156,6 +158,7 @@ fn main() -> Result<ExitCode> {
         Some(Command::BenchDatabases { rows, rounds }) => {
             bench::databases::run(rows, rounds.into()).map(|()| ExitCode::SUCCESS)
         }
+        Some(Command::BenchCoverage) => bench::run_coverage().map(|()| ExitCode::SUCCESS),
         Some(Command::Compare { slow_streams: true, .. }) => {
             bench::paired::run_slow_streams().map(|()| ExitCode::SUCCESS)
         }

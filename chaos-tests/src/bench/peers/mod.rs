@@ -1,6 +1,7 @@
 //! Twinfeed beside its peers on one broker: a bare librdkafka loop, and Kafka Connect in its exactly-once mode. They take
 //! turns in each round, and all are measured in the same way, from outside.
 
+pub(super) mod coverage;
 mod observer;
 mod requests;
 pub(super) mod slow;
