@@ -11,7 +11,7 @@ use twinfeed_proto::admin::ConnectorStatus;
 
 use crate::{
     broker::Broker,
-    harness::{Cluster, ClusterEvent, ClusterOptions, Kafka, KafkaOptions, StoredRecord, records, sleep_for},
+    harness::{Cluster, ClusterEvent, ClusterOptions, Kafka, KafkaOptions, OLD_NODE, StoredRecord, records, sleep_for},
 };
 
 /// Environment variables of every node. The last value of a name wins.
@@ -57,7 +57,7 @@ impl TestCluster {
     }
 
     pub fn start_on(bootstrap: &str, nodes: usize, variables: Variables<'_>) -> Self {
-        Self::launch(bootstrap, nodes, &[STEADY_ROLES, variables].concat())
+        Self::launch("twinfeed", bootstrap, nodes, &[STEADY_ROLES, variables].concat())
     }
 
     /// Starts nodes with brokers that the test may break.
@@ -72,12 +72,17 @@ impl TestCluster {
 
     /// Starts nodes without [`STEADY_ROLES`], for a test of how they treat a silent node.
     pub fn with_real_timeouts(nodes: usize, variables: Variables<'_>) -> Self {
-        Self::launch(Broker::shared().bootstrap(), nodes, variables)
+        Self::launch("twinfeed", Broker::shared().bootstrap(), nodes, variables)
     }
 
-    fn launch(bootstrap: &str, nodes: usize, variables: Variables<'_>) -> Self {
+    /// Starts the nodes of the release that [`OLD_NODE`] names.
+    pub fn of_older_release(nodes: usize) -> Self {
+        Self::launch(OLD_NODE, Broker::shared().bootstrap(), nodes, STEADY_ROLES)
+    }
+
+    fn launch(binary: &'static str, bootstrap: &str, nodes: usize, variables: Variables<'_>) -> Self {
         let environment = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let cluster = Cluster::start(ClusterOptions { nodes, environment, ..ClusterOptions::new(bootstrap) });
+        let cluster = Cluster::start(ClusterOptions { nodes, binary, environment, ..ClusterOptions::new(bootstrap) });
         Self {
             cluster: cluster.expect("the nodes start"),
             bootstrap: bootstrap.to_owned(),

@@ -3,12 +3,14 @@
 use std::{
     ops::Range,
     sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
 };
 
 use serde_json::{Value, json};
 use twinfeed_chaos::testing::TestCluster;
 
 use crate::providers::{
+    cases::{Cases, sized},
     provider::{Published, Response, list, now_ms, parameter},
     recorded::{BY_PERIOD, Recorded, by_period, in_period, keyed_by, outage, recipe_keys, trade},
 };
@@ -17,8 +19,6 @@ const OK: &str = "200 OK";
 const ETHEREUM: &str = include_str!("../../../deploy/examples/feeds/ethereum.json");
 const ETHEREUM_ARCHIVE: &str = "https://mainnet.infura.io/v3/${env:TWINFEED_SECRET_ETHEREUM_KEY}";
 const LOGS_PER_BLOCK: usize = 3;
-/// Several times the margin, so that the first attempts lack the end of the gap.
-const LATE_BY_MS: u64 = 8_000;
 const SYMBOLS: usize = 21;
 const REFUSED: &str = "S7";
 const REFUSALS: usize = 2;
@@ -85,10 +85,12 @@ fn logs_of_ten_blocks(request: &str, published: Vec<Published>) -> Response {
 
 #[test]
 fn a_gap_is_filled_although_the_archive_fails_is_late_or_limits_its_answers() {
-    let cluster = &TestCluster::start(1);
+    let cluster = &TestCluster::start(1).waiting_at_most(Duration::from_secs(sized(120, 240)));
     let one_error = with_one_error(cluster).trading(cluster, 1);
-    let late = Recorded::create(cluster, "late", BY_PERIOD, |target, published| {
-        (OK, list(in_period(target, published).filter(|it| it.at_ms + LATE_BY_MS <= now_ms())))
+    // Several times the margin, so that the first attempts lack the end of the gap.
+    let late_by_ms = sized(8_000, 60_000);
+    let late = Recorded::create(cluster, "late", BY_PERIOD, move |target, published| {
+        (OK, list(in_period(target, published).filter(|it| it.at_ms + late_by_ms <= now_ms())))
     });
     let late = late.trading(cluster, 1);
     let limited = Recorded::create(cluster, "limited", BY_PERIOD, |target, published| {
@@ -100,8 +102,9 @@ fn a_gap_is_filled_although_the_archive_fails_is_late_or_limits_its_answers() {
 
     let all = [&one_error, &limited, &ten_blocks, &refused_symbol, &late];
     let lost = outage(cluster, &all, || {});
+    let mut cases = Cases::default();
     for recorded in all {
-        recorded.wait_filled(cluster, &lost);
+        cases.check(&recorded.name, || recorded.wait_filled(cluster, &lost));
     }
     let requests = refused_symbol.requests();
     let of_refused = requests.iter().filter(|target| parameter(target, "symbol") == REFUSED).count();
@@ -128,7 +131,16 @@ fn with_pages_by_time(cluster: &TestCluster) -> Recorded {
     })
 }
 
+/// Waits for the end of the first attempt, which must leave the gap open and write nothing wrong.
+fn wait_failed_fill(cluster: &TestCluster, recorded: &Recorded, lost: &Range<u64>) {
+    let has_event = |kind| !cluster.events(&recorded.name, kind).is_empty();
+    cluster.wait_until("an attempt to fill", || has_event("backfill.failed") || has_event("gap.filled"));
+    assert!(!recorded.missing(cluster, lost).is_empty(), "{} has written the gap's messages", recorded.name);
+    recorded.wait_gap(cluster, lost);
+}
+
 fn assert_refused(cluster: &TestCluster, recorded: &Recorded, lost: &Range<u64>, reason: &str) {
+    wait_failed_fill(cluster, recorded, lost);
     recorded.wait_stuck(cluster, reason);
     recorded.wait_gap(cluster, lost);
     recorded.assert_none_written(cluster, lost);
@@ -158,11 +170,17 @@ fn a_gap_that_cannot_be_filled_safely_stays_open_and_the_status_says_why() {
             one_millisecond.provider.publish(message.to_string(), false);
         }
     });
-    assert_refused(cluster, &wrong_template, &lost, "no item of the archive has /id");
-    assert_refused(cluster, &more_members, &lost, "also have /venue");
-    assert_refused(cluster, &no_plan, &lost, "Upgrade your plan.");
-    assert_refused(cluster, &compacted, &lost, "the topic is compacted");
+    let mut cases = Cases::default();
+    for (recorded, reason) in [
+        (&wrong_template, "no item of the archive has /id"),
+        (&more_members, "also have /venue"),
+        (&no_plan, "Upgrade your plan."),
+        (&compacted, "the topic is compacted"),
+    ] {
+        cases.check(&recorded.name, || assert_refused(cluster, recorded, &lost, reason));
+    }
 
+    wait_failed_fill(cluster, &one_millisecond, &lost);
     one_millisecond.wait_stuck(cluster, "than fit on a page");
     one_millisecond.wait_gap(cluster, &lost);
     assert!(!one_millisecond.missing(cluster, &lost).is_empty());

@@ -12,6 +12,7 @@ use rdkafka::{
 use twinfeed_chaos::{harness::TopicReader, testing::TestCluster};
 
 use crate::providers::{
+    cases::{Cases, sized},
     coverage::{COMPLETE, Coverage, FILLED, GAP, bounds},
     provider::now_ms,
     recorded::{
@@ -40,7 +41,7 @@ pub(crate) fn write_as_neighbour(cluster: &TestCluster, topic: &str, count: i64)
     let before = end_offset(cluster, topic, 0);
     let producer: ThreadedProducer<DefaultProducerContext> = client(cluster)
         .set("linger.ms", "100")
-        .set("queue.buffering.max.messages", "2000000")
+        .set("queue.buffering.max.messages", "6000000")
         .set("delivery.report.only.error", "true")
         .create()
         .unwrap();
@@ -86,27 +87,32 @@ fn retention_neither_closes_a_gap_nor_opens_one_and_an_outage_is_a_gap_while_it_
 
     down.provider.set_down(true);
     let lost = outage(&cluster, &[&keyed], || {});
-    let coverage = down.wait_gap(&cluster, &lost);
-    assert!(coverage.periods(GAP).any(|gap| gap["ongoing"] == true), "{coverage:?}");
-    down.wait_history(&cluster, "the interruption", |history| history.interrupted_since.is_some());
+    let mut cases = Cases::default();
+    cases.check("an outage that lasts", || {
+        let coverage = down.wait_gap(&cluster, &lost);
+        assert!(coverage.periods(GAP).any(|gap| gap["ongoing"] == true), "{coverage:?}");
+        down.wait_history(&cluster, "the interruption", |history| history.interrupted_since.is_some());
+    });
 
     // Only the records of the busy partition have listed the gap.
     keyed.wait_gap(&cluster, &lost);
     keyed.wait_complete(&cluster, now_ms());
     remove_records(&cluster, &keyed.name, busy_partition);
     assert!(partitions(&cluster, &keyed.name).iter().any(|partition| *partition != busy_partition));
-    keyed.wait_gap(&cluster, &lost);
+    cases.check("a trimmed partition", || keyed.wait_gap(&cluster, &lost));
 
     cluster.terminate("n1").unwrap();
     remove_records(&cluster, &archived.name, 0);
     remove_records(&cluster, &resumed.name, 0);
     cluster.start_node("n1").unwrap();
-    keyed.wait_gap(&cluster, &lost);
+    cases.check("a trimmed partition after a restart", || keyed.wait_gap(&cluster, &lost));
 
     // A connection asks for the record before the last one.
     let cursor = (resumed.provider.history().len() - 1).to_string();
     let first = cluster.wait("a connection", || resumed.provider.feed.script().connections.first().cloned());
-    assert_eq!(first.parameter("cursor"), Some(cursor.as_str()));
+    cases.check("the cursor of a quiet feed", || {
+        assert_eq!(first.parameter("cursor"), Some(cursor.as_str()));
+    });
 
     let archived =
         archived.publishing(&cluster, |provider, count| provider.publish(trade("S0", 1_000_000 + count), false));
@@ -147,18 +153,23 @@ fn coverage_answers_for_a_crowded_topic_and_for_many_holes_and_a_pause_is_the_on
 
     paused.pause(cluster);
     let paused_ms = now_ms();
-    write_as_neighbour(cluster, &paused.name, 1_100_000);
+    write_as_neighbour(cluster, &paused.name, sized(1_100_000, 6_000_000));
     let pause = paused_ms..let_messages_pass(cluster, &[&paused]).end;
     cluster.admin.resume(&paused.name).unwrap();
     paused.wait_complete(cluster, now_ms());
-    let coverage = paused.wait_gap(cluster, &pause);
-    let is_past_kept =
-        coverage.covers(COMPLETE, &(before_ms - 1..before_ms)) && !coverage.overlaps(GAP, &(0..before_ms));
-    assert!(is_past_kept, "{before_ms}: {coverage:?}");
+    let mut cases = Cases::default();
+    cases.check("a pause beside a neighbour", || {
+        let coverage = paused.wait_gap(cluster, &pause);
+        let is_past_kept =
+            coverage.covers(COMPLETE, &(before_ms - 1..before_ms)) && !coverage.overlaps(GAP, &(0..before_ms));
+        assert!(is_past_kept, "{before_ms}: {coverage:?}");
+    });
 
     let joined = Recorded::create(cluster, "joined", &[("kafka.topic", &paused.name)], by_period).trading(cluster, 1);
-    joined.wait_complete(cluster, now_ms());
-    assert_eq!(Coverage::of(cluster, &joined.name).unwrap().exit_code, 0);
+    cases.check("a crowded topic", || {
+        joined.wait_complete(cluster, now_ms());
+        assert_eq!(Coverage::of(cluster, &joined.name).unwrap().exit_code, 0);
+    });
 
     cluster.wait_until("a trade after the last hole", || holes.provider.history().len() > after_holes);
     let holes_to_ms = now_ms();

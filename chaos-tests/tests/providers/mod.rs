@@ -2,6 +2,7 @@
 
 mod archives;
 mod captured_books;
+mod cases;
 mod checkpoints;
 mod clocks;
 mod coverage;
@@ -11,3 +12,4 @@ mod provider;
 mod recorded;
 mod stream;
 mod symbols;
+mod upgrade;

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use twinfeed_chaos::testing::{Connection, Link, Script, ScriptedServer, TestCluster};
 
 use crate::providers::{
+    cases::{Cases, sized},
     coverage::{FILLED, GAP},
     history::write_as_neighbour,
     provider::{Published, Response, Ticker, list, now_ms, parameter},
@@ -20,6 +21,7 @@ use crate::providers::{
 };
 
 const BINANCE: &str = include_str!("../../../deploy/examples/feeds/binance-trades.json");
+const BINANCE_ARCHIVE: &str = "https://api.binance.com";
 const BUSY_SYMBOLS: usize = 12;
 
 /// Binance's archive, which has no upper bound but the number of trades.
@@ -32,10 +34,28 @@ fn historical_trades(target: &str, published: Vec<Published>) -> Response {
     ("200 OK", Value::from_iter(trades.take(1_000).map(item)).to_string())
 }
 
-fn binance(cluster: &TestCluster, name: &str, requests_per_minute: u32, symbols: usize) -> Recorded {
-    let mut keys = recipe_keys(BINANCE, "https://api.binance.com");
-    keys.push(("twinfeed.backfill.requests.per.minute".to_owned(), requests_per_minute.to_string()));
-    Recorded::create(cluster, name, &keys, historical_trades).trading(cluster, symbols)
+fn binance(cluster: &TestCluster, name: &str) -> Recorded {
+    Recorded::create(cluster, name, &recipe_keys(BINANCE, BINANCE_ARCHIVE), historical_trades).trading(cluster, 1)
+}
+
+/// Each symbol trades at least twice between two requests. Setting the flag halts S0 until the archive is asked for it, so that
+/// its fill begins without a record after the gap.
+fn busy_symbols(cluster: &TestCluster, is_halted: Arc<AtomicBool>) -> Recorded {
+    let mut keys = recipe_keys(BINANCE, BINANCE_ARCHIVE);
+    keys.push(("twinfeed.backfill.requests.per.minute".to_owned(), sized("120", "40").to_owned()));
+    let halt = Arc::clone(&is_halted);
+    let recorded = Recorded::create(cluster, "busy-symbols", &keys, move |target, published| {
+        halt.fetch_and(parameter(target, "symbol") != "S0", Ordering::SeqCst);
+        historical_trades(target, published)
+    });
+    let mut numbers = [0; BUSY_SYMBOLS];
+    recorded.publishing(cluster, move |provider, count| {
+        let symbol = count % BUSY_SYMBOLS;
+        if symbol > 0 || !is_halted.load(Ordering::SeqCst) || provider.feed.script().is_refusing {
+            numbers[symbol] += 1;
+            provider.publish(trade(&format!("S{symbol}"), numbers[symbol]), false);
+        }
+    })
 }
 
 /// The trades from before a symbol was subscribed are in no gap, so only an operator can ask for them.
@@ -52,10 +72,10 @@ fn fill_a_new_symbol_on_request(cluster: &TestCluster, recorded: &Recorded, peri
 #[test]
 fn a_fill_by_number_includes_new_and_quiet_symbols_and_does_not_follow_busy_ones() {
     let cluster = &TestCluster::start(1);
-    let rare = binance(cluster, "rare-symbols", 6_000, 1);
-    // Each symbol trades twice between two requests.
-    let busy = binance(cluster, "busy-symbols", 120, BUSY_SYMBOLS);
-    let added = binance(cluster, "added-symbol", 6_000, 1);
+    let rare = binance(cluster, "rare-symbols");
+    let is_halted = Arc::new(AtomicBool::new(false));
+    let busy = busy_symbols(cluster, Arc::clone(&is_halted));
+    let added = binance(cluster, "added-symbol");
     wait_all_complete(cluster, &[&rare, &added]);
     rare.provider.publish(trade("QUIET", 1), false);
     let from_ms = now_ms();
@@ -66,15 +86,21 @@ fn a_fill_by_number_includes_new_and_quiet_symbols_and_does_not_follow_busy_ones
     write_as_neighbour(cluster, &rare.name, 110_000);
 
     let lost = outage(cluster, &[&rare, &busy], || {
+        is_halted.store(true, Ordering::SeqCst);
         rare.provider.publish(trade("QUIET", 2), false);
         (1..=5).for_each(|number| rare.provider.publish(trade("NEW", number), false));
     });
     rare.wait_connected(cluster);
     rare.provider.publish(trade("NEW", 6), false);
 
-    fill_a_new_symbol_on_request(cluster, &added, &before_subscription);
-    busy.wait_filled(cluster, &lost);
-    assert!(busy.requests().len() <= BUSY_SYMBOLS * 3 / 2, "{:#?}", busy.requests());
+    let mut cases = Cases::default();
+    cases.check("a new symbol on request", || {
+        fill_a_new_symbol_on_request(cluster, &added, &before_subscription);
+    });
+    cases.check("busy symbols", || {
+        busy.wait_filled(cluster, &lost);
+        assert!(busy.requests().len() <= BUSY_SYMBOLS * 3 / 2, "{:#?}", busy.requests());
+    });
     rare.wait_filled(cluster, &lost);
 }
 
@@ -176,8 +202,11 @@ fn a_refused_symbol_and_a_break_in_a_book_are_gaps_of_that_symbol() {
     feed.script().refused = None;
 
     let is_of_bbb = |period: &Value, cause: &str| period["cause"] == cause && period["symbols"] == json!(["BBB"]);
-    let coverage = trades.wait_filled(cluster, &lost);
-    assert!(coverage.periods(FILLED).any(|gap| is_of_bbb(gap, "symbol_refused")), "{coverage:?}");
+    let mut cases = Cases::default();
+    cases.check("a refused symbol", || {
+        let coverage = trades.wait_filled(cluster, &lost);
+        assert!(coverage.periods(FILLED).any(|gap| is_of_bbb(gap, "symbol_refused")), "{coverage:?}");
+    });
     let coverage = book.wait_coverage(cluster, "a gap after which the book is valid again", |it| {
         it.periods(GAP).any(|gap| is_of_bbb(gap, "missing_updates") && gap["booksValidTime"].is_string())
     });
