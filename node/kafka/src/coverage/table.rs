@@ -45,7 +45,8 @@ impl PeriodState {
 /// What is known about a window.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// They cover the window and are ordered by their start. Gaps keep their full bounds, and may overlap each other.
+    /// They cover the window and are ordered by their start. Gaps keep their full bounds, and may overlap each other. Only
+    /// a filled gap that spans the start of the stream is cut there.
     pub rows: Vec<CoverageRow>,
     /// Why the checkpoint topic could not be read. The rows then rest on the headers alone.
     pub checkpoint_problem: Option<String>,
