@@ -118,7 +118,21 @@ async fn records_that_fail_before_the_commit_are_aborted_not_unknown() {
     let mock = Mock::new();
     let error = mock.write_against(Request::AddPartitionsToTxn, Answer::RD_KAFKA_RESP_ERR_INVALID_PRODUCER_ID_MAPPING);
     let error = error.await;
-    assert!(matches!(error, Error::Aborted { .. }), "{error}");
+    assert!(matches!(&error, Error::Aborted { why } if why.contains("transactional id has expired")), "{error}");
+}
+
+#[tokio::test]
+async fn a_slow_broker_is_waited_for_to_name_the_topic_that_has_failed_a_write() {
+    let mock = Mock::new();
+    let mut producer = mock.open().await;
+    producer.write(records(1, 1, 1)).await.expect("a write while the topic exists");
+    mock.cluster.topic_error("t", Answer::RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART).expect("a deleted topic");
+    mock.cluster.request_errors(Request::AddPartitionsToTxn, &[Answer::RD_KAFKA_RESP_ERR_OPERATION_NOT_ATTEMPTED]);
+    for broker in [LEADER, COORDINATOR] {
+        mock.cluster.broker_round_trip_time(broker, Duration::from_millis(250)).expect("a slow broker");
+    }
+    let error = producer.write(records(1, 2, 1)).await.expect_err("the topic is gone");
+    assert!(matches!(error, Error::TopicMissing { .. }), "{error}");
 }
 
 /// The caller drops any record that an error names. A revoked ACL or a clock that is an hour ahead must not cost one

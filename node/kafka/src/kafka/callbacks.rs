@@ -87,6 +87,16 @@ pub(crate) struct DeliveryReports {
     pub(crate) missing: usize,
     /// The broker's time in Unix milliseconds, if it has stamped the record that was reported last.
     pub(crate) appended_ms: Option<u64>,
+    /// Why the transaction has failed as a whole.
+    transaction_error: Option<String>,
+}
+
+impl DeliveryReports {
+    /// Returns why librdkafka has dropped the records, if none of them has an error of its own.
+    pub(crate) fn why_purged(&self) -> Option<&str> {
+        let is_purged = |failed: &Undelivered| matches!(failed.code, Code::PurgeQueue | Code::PurgeInflight);
+        self.transaction_error.as_deref().filter(|_| self.failed.iter().all(is_purged))
+    }
 }
 
 impl KafkaCallbacks {
@@ -188,6 +198,9 @@ impl ClientContext for KafkaCallbacks {
         if let Some(partition) = forbidden(facility, message) {
             lock(&self.deliveries).reports.forbidden.push(partition);
         }
+        if facility == "TXNERR" && matches!(level, RDKafkaLogLevel::Error) {
+            lock(&self.deliveries).reports.transaction_error = Some(transaction_error(message).to_owned());
+        }
         match level {
             RDKafkaLogLevel::Emerg | RDKafkaLogLevel::Alert | RDKafkaLogLevel::Critical | RDKafkaLogLevel::Error => {
                 tracing::warn!(target: "twinfeed::kafka", facility, "{message}");
@@ -229,6 +242,14 @@ fn forbidden(facility: &str, message: &str) -> Option<KafkaPartition> {
     }
     let (topic, rest) = message.split_once("Failed to add partition \"")?.1.split_once("\" [")?;
     Some(KafkaPartition { topic: topic.to_owned(), number: rest.split_once(']')?.0.parse().ok()? })
+}
+
+/// Extracts why a transaction has failed, which librdkafka logs before it drops the records (rd_kafka_txn_set_abortable_error0).
+fn transaction_error(message: &str) -> &str {
+    if message.contains("INVALID_PRODUCER_ID_MAPPING") {
+        return "the transactional id has expired, as it does after the broker's transactional.id.expiration.ms without a write";
+    }
+    message.split_once(" in state ").and_then(|(_, rest)| rest.split_once(": ")).map_or(message, |(_, why)| why)
 }
 
 #[cfg(test)]

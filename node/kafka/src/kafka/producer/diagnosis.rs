@@ -17,7 +17,7 @@ use twinfeed_runtime::clock::wall_ms;
 
 use super::{
     batch::{Batch, has_key, record_at, refused_record},
-    leadership::{LEADER_LOOKUP_MS_MAX, transaction_log},
+    leadership::transaction_log,
     transaction::{QUERY_MS_MAX, REPORTS_MS_MAX, Transaction},
 };
 use crate::{
@@ -47,11 +47,12 @@ pub(super) struct Diagnosis<'a> {
 }
 
 impl Diagnosis<'_> {
-    /// Returns the streams whose partition is missing or has no leader. Empty if Kafka does not answer.
+    /// Returns the streams whose partition is missing or has no leader. Empty if Kafka does not answer. It waits for a busy
+    /// broker, because only this answer names a deleted topic.
     pub(super) fn without_leader<'a>(&self, batches: impl IntoIterator<Item = &'a Batch>) -> Vec<(u64, Error)> {
         let batches: Vec<&Batch> = batches.into_iter().collect();
         let partitions = partitions_of(batches.iter().map(|batch| batch.target.as_ref()));
-        let deadline = Instant::now() + Duration::from_millis(LEADER_LOOKUP_MS_MAX);
+        let deadline = Instant::now() + Duration::from_millis(QUERY_MS_MAX);
         let lookup = self.options.lookup();
         let leaders = lookup.and_then(|lookup| lookup.readable.leaders(&partitions, deadline));
         let leaders = leaders.unwrap_or_default();
@@ -259,6 +260,9 @@ fn is_cause(failed: &&Undelivered) -> bool {
 fn summary(reports: &DeliveryReports) -> String {
     let records = |count: usize| if count == 1 { "1 record".to_owned() } else { format!("{count} records") };
     let failed = records(reports.failed.len());
+    if let Some(why) = reports.why_purged() {
+        return format!("{failed} failed: {why}");
+    }
     match reports.failed.iter().find(is_cause).or(reports.failed.first()) {
         Some(Undelivered { code: UNCONFIRMED, .. }) => {
             format!("no acknowledgement for {failed}, although later ones have one")

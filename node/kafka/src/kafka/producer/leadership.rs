@@ -13,7 +13,7 @@ use std::{
 use crate::kafka::{error::Error, metadata::METADATA_TTL, options::Options, partition::KafkaPartition};
 
 /// Timeout for a leader lookup: longer than a healthy broker needs, and short compared with the write's wait so far.
-pub(super) const LEADER_LOOKUP_MS_MAX: u64 = 200;
+const LEADER_LOOKUP_MS_MAX: u64 = 200;
 /// Kafka's transaction log. Without DESCRIBE on it, a coordinator change goes undetected until librdkafka retries.
 const TRANSACTIONS: &str = "__transaction_state";
 

@@ -188,7 +188,10 @@ impl TaskProducer {
         let deadline = Instant::now() + DELIVERY_TIMEOUT + REQUEST_TIMEOUT;
         let failed = |position: usize, code| {
             let topic = records.get(position).map_or("", |it| &it.record.topic);
-            self.client.error_of(&format!("write to topic {topic}"), code)
+            match context.wait_until(Instant::now()).why_purged() {
+                Some(why) => TaskError::Unavailable(format!("cannot write to Kafka: {why}")),
+                None => self.client.error_of(&format!("write to topic {topic}"), code),
+            }
         };
         // With a batch for each record, the reports tell each offset.
         context.expect(records.iter().map(|_| 1));
