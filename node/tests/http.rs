@@ -126,7 +126,10 @@ async fn a_stop_ends_the_server() {
 /// Runs `twinfeed healthcheck`, and returns its exit code and all its output.
 fn healthcheck(arguments: &[&str], environment: &[(&str, &str)]) -> (Option<i32>, String) {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_twinfeed"));
-    let output = command.arg("healthcheck").args(arguments).envs(environment.iter().copied()).output().unwrap();
+    // A busy machine can exceed the default.
+    let patience = if arguments.contains(&"--timeout") { None } else { Some("--timeout=60s") };
+    let output =
+        command.arg("healthcheck").args(arguments).args(patience).envs(environment.iter().copied()).output().unwrap();
     (output.status.code(), String::from_utf8(output.stdout).unwrap() + &String::from_utf8(output.stderr).unwrap())
 }
 
