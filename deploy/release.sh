@@ -55,7 +55,7 @@ stage() {
 
   cp "$here/systemd/twinfeed.service" "$tree/lib/systemd/system/"
   cp -r "$CHECKOUT"/{LICENSE,README.md,CHANGELOG.md,CONTRIBUTING.md,docs} "$doc/"
-  cp -r "$here"/{package/node.toml,examples/feeds,alerts/alert-rules.yml} "$doc/examples/"
+  cp -r "$here"/{package/node.toml,examples/feeds,examples/markets,alerts/alert-rules.yml} "$doc/examples/"
   cp "$here/systemd/node.toml" "$doc/examples/cluster.toml"
   cp "$here/observability/dashboards/twinfeed.json" "$doc/examples/dashboard.json"
   python3 "$here/package/sbom.py" --binaries "$tree/bin" --commit "$commit" --sbom "$doc/sbom.cdx.json" --notices "$doc/THIRD-PARTY-NOTICES"

@@ -3,7 +3,7 @@
 use std::{env, path::Path, process::Command};
 
 /// What the programs are built from, relative to the workspace.
-const SOURCES: [&str; 6] = ["Cargo.toml", "Cargo.lock", "ctl", "dedup", "node", "proto"];
+const SOURCES: [&str; 7] = ["Cargo.toml", "Cargo.lock", "ctl", "dedup", "deploy/examples", "node", "proto"];
 
 fn main() {
     println!("cargo:rerun-if-env-changed=TWINFEED_COMMIT");

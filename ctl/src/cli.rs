@@ -7,7 +7,8 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::{
     commands::{
-        apply, check, cluster, connector, context, drill, events, node, plugin, shell, token, top, version, wait,
+        apply, check, cluster, connector, context, drill, events, node, plugin, recipe, shell, targets, token, top,
+        version, wait,
     },
     output::Format,
 };
@@ -71,15 +72,18 @@ pub(crate) enum Command {
     /// Manage connectors, each of which writes a WebSocket feed to a Kafka topic
     #[command(visible_aliases = ["connectors", "conn"], subcommand)]
     Connector(connector::Command),
-    /// Create or update connectors from files; all are validated before any is changed
+    /// Create or update connectors from files or a recipe; all are validated before any is changed
     #[command(after_help = apply::APPLY_EXAMPLES)]
     Apply(apply::Apply),
     /// Show what `apply` would change (exit 0 no changes, 1 changes)
     #[command(after_help = apply::DIFF_EXAMPLES)]
-    Diff(apply::Files),
+    Diff(targets::Sources),
     /// Validate connector configuration files without changing anything
     #[command(after_help = apply::VALIDATE_EXAMPLES)]
-    Validate(apply::Files),
+    Validate(targets::Sources),
+    /// List and print the built-in recipes for markets and feeds, which `apply --recipe` applies
+    #[command(visible_alias = "recipes", subcommand)]
+    Recipe(recipe::Command),
     /// Inspect and manage the cluster and its Raft group
     #[command(subcommand)]
     Cluster(cluster::Command),

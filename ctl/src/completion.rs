@@ -37,6 +37,12 @@ pub(crate) fn nodes() -> ArgValueCompleter {
     })
 }
 
+/// Completes the names of recipes.
+pub(crate) fn recipes() -> ArgValueCompleter {
+    let names: Vec<String> = twinfeed_recipes::RECIPES.iter().map(|recipe| recipe.name.to_owned()).collect();
+    ArgValueCompleter::new(move |typed: &OsStr| candidates_with_prefix(typed, "", &names))
+}
+
 fn candidates_with_prefix(typed: &OsStr, prefix: &str, names: &[String]) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy();
     let whole = names.iter().map(|name| format!("{prefix}{name}"));

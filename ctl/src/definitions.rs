@@ -86,6 +86,9 @@ pub(crate) fn read_all(paths: &[PathBuf], output: Output) -> Result<Vec<(String,
         for (line, mut definition) in found.definitions {
             let unnamed = || Problem::at(line, "a connector has no name", "add the key \"name\"").in_file(&path);
             let name = definition.name.take().ok_or_else(unnamed)?;
+            if name.trim().is_empty() {
+                return Err(Problem::at(line, "a connector's name is empty", "set the key \"name\"").in_file(&path));
+            }
             let place = format!("{} (line {line})", path.display());
             if let Some((other, _)) = all.get(&name) {
                 let what = format!("connector {name:?} is defined twice: in {other} and in {place}");
@@ -115,6 +118,15 @@ pub(crate) fn read_one(path: &Path, output: Output) -> Result<Definition, Error>
             Err(Error::usage(what, format!("create or change them all with: wsctl apply -f {}", path.display())))
         }
     }
+}
+
+/// Parses the content of the file `path`.
+///
+/// # Errors
+/// [`Error::Usage`] if it is invalid.
+pub(crate) fn of_text(text: &str, path: &Path) -> Result<Vec<Definition>, Error> {
+    let found = parse(text.into(), &source::extension(path)).map_err(|problem| problem.in_file(path))?;
+    Ok(found.definitions.into_iter().map(|(_, definition)| definition).collect())
 }
 
 /// Reads a file as text, or standard input for `-`.

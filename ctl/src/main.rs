@@ -24,6 +24,7 @@ mod market;
 mod nodes;
 mod output;
 mod period;
+mod recipes;
 mod text;
 
 use std::process::ExitCode;

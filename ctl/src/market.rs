@@ -1,9 +1,10 @@
 //! A market is one definition with many symbols, which `wsctl` expands into the connectors NAME-1, NAME-2 and so on.
 //! `keys` reads the definition. `list` finds the symbols in a text that comes from a file or from `download`, with `filter`
-//! for the entries of a JSON list. `placement` divides the symbols among the connectors.
+//! for the entries of a JSON list and `heading` for the first line of a text. `placement` divides the symbols among the connectors.
 
 mod download;
 mod filter;
+mod heading;
 mod keys;
 mod list;
 mod placement;
@@ -19,7 +20,7 @@ use std::{
 use twinfeed_properties::encoding::{self, Decoded};
 use twinfeed_proto::admin::Connector;
 
-pub(crate) use self::keys::{MARKET, SYMBOLS, is_market};
+pub(crate) use self::keys::{MARKET, MARKET_NAME, SYMBOLS, forget_replaced_source, is_market};
 use self::{
     keys::{Settings, Source},
     placement::Shares,
@@ -73,7 +74,8 @@ impl Market {
         output: Output,
     ) -> Result<Self, Error> {
         let invalid = |why: String| Error::usage(format!("market {name:?}: {why}"), "nothing was changed");
-        let settings = Settings::take(&mut common.config).map_err(|why| invalid(why).hint("see docs/markets.md"))?;
+        let settings =
+            Settings::take(&name, &mut common.config).map_err(|why| invalid(why).hint("see docs/markets.md"))?;
         let (origin, listed) = match &settings.source {
             Source::Inline(text) => (SYMBOLS.to_owned(), list::of_key(text)),
             Source::File(path) => {
@@ -138,7 +140,9 @@ impl Market {
     /// choose such a name, and a renamed copy has the key.
     fn number_of(&self, connector: &Connector) -> Option<u32> {
         let number = connector.name.rsplit_once('-')?.1.parse().ok()?;
-        let is_own = connector.name == self.connector_name(number) && connector.config.get(MARKET) == Some(&self.name);
+        let market = connector.config.get(MARKET)?;
+        let is_own =
+            connector.name == self.connector_name(number) && [&self.name, &self.settings.market].contains(&market);
         is_own.then_some(number)
     }
 
@@ -146,7 +150,7 @@ impl Market {
         let name = self.connector_name(number);
         let mut definition = self.common.clone();
         definition.config.insert(SYMBOLS.to_owned(), share.join(","));
-        definition.config.insert(MARKET.to_owned(), self.name.clone());
+        definition.config.insert(MARKET.to_owned(), self.settings.market.clone());
         definition.config.entry("name".to_owned()).and_modify(|inside| inside.clone_from(&name));
         Member { name, definition, etag: existing.map(|connector| connector.etag.clone()) }
     }

@@ -1,166 +1,126 @@
-// The complete periods and the gaps of a stream, as a timeline. The node searches Kafka for them, so they are read rarely.
+// A stream's coverage: a calendar, and the timeline of a day or a recent period. The node searches Kafka for them, so they are read rarely.
 
+import { DAY_MS, calendar, dateOf, mondayOf } from "./calendar.js";
+import { messageOf, open } from "./dialog.js";
 import { h, show } from "./elements.js";
 import { ask, name } from "./node.js";
-import { marked, millis, some, span, time } from "./words.js";
+import { timeline } from "./timeline.js";
+import { marked, some, time } from "./words.js";
 
 const REFRESH_MS = 30_000;
-const GAPS_LISTED_MAX = 10;
-const SYMBOLS_LISTED_MAX = 5;
-// In percent of the timeline: a gap of a second must be visible in a day.
-const GAP_WIDTH_MIN = 0.3;
-const SVG = "http://www.w3.org/2000/svg";
+const WEEK_MS = 7 * DAY_MS;
+const PAGE_MS = 5 * WEEK_MS;
 
-/**
- * @typedef {object} Period
- * @property {string} state
- * @property {number} from_ms
- * @property {number} to_ms
- * @property {string} cause
- * @property {boolean} [ongoing]
- * @property {string[]} [symbols]
- * @property {string} [covers]
- * @property {boolean} [has_books]
- * @property {number | null} [books_valid_ms]
- * @property {string} [problem]
- * @property {number} [written]
- * @property {boolean} [expired]
- * @property {string} [unknown_reason]
- */
+/** @typedef {import("./timeline.js").Covered} Covered */
 
 export class Coverage {
+  #days;
   #box;
   #select;
-  #stream = "";
+  #dayOption = h("option", { value: "day", hidden: true });
+  #stream = { name: "", created_ms: 0, open_gaps: 0 };
+  #mayFill = false;
+  #nowMs = 0;
+  /** The calendar's page, counted back from today's. */
+  #page = 0;
+  /** @type {number | null} */
+  #dayMs = null;
   #request = new AbortController();
   #nextAt = 0;
 
   /**
+   * @param {HTMLElement} days
    * @param {HTMLElement} box
    * @param {HTMLSelectElement} select Chooses the length of the timeline, in seconds.
    */
-  constructor(box, select) {
+  constructor(days, box, select) {
+    this.#days = days;
     this.#box = box;
     this.#select = select;
-    select.addEventListener("change", () => this.#restart());
+    select.append(this.#dayOption);
+    select.addEventListener("change", () => this.#choose(null));
   }
 
   /**
-   * Shows this stream, and reads its coverage again if that is due.
-   * @param {string} stream
+   * Shows this stream, and reads its coverage again if that is due or its gaps have changed.
+   * @param {{ name: string, created_ms: number, open_gaps: number }} stream
+   * @param {number} nowMs
+   * @param {boolean} mayFill
    */
-  follow(stream) {
-    if (this.#stream !== stream) {
-      this.#stream = stream;
-      this.#restart();
-    } else if (Date.now() >= this.#nextAt) {
+  follow(stream, nowMs, mayFill) {
+    const before = this.#stream;
+    [this.#stream, this.#nowMs, this.#mayFill] = [stream, nowMs, mayFill];
+    if (before.name !== stream.name || before.created_ms !== stream.created_ms) {
+      this.#page = 0;
+      show(this.#days);
+      this.#choose(null);
+    } else if (Date.now() >= this.#nextAt || (before.open_gaps !== stream.open_gaps && this.#nextAt < Infinity)) {
       this.#read();
     }
   }
 
-  #restart() {
-    this.#request.abort();
+  /** @param {number | null} dayMs */
+  #choose(dayMs) {
+    this.#dayMs = dayMs;
+    if (dayMs !== null) {
+      show(this.#dayOption, `${dateOf(dayMs)} (UTC)`);
+      this.#select.value = "day";
+    } else if (this.#select.value === "day") {
+      this.#select.value = String(DAY_MS / 1000);
+    }
     show(this.#box, h("p", { class: "empty" }, "Reading the topics …"));
     this.#read();
   }
 
   async #read() {
-    const request = new AbortController();
-    const seconds = Number(this.#select.value);
-    this.#request = request;
+    this.#request.abort();
+    this.#request = new AbortController();
+    const { signal } = this.#request;
     this.#nextAt = Infinity;
-    let content;
-    try {
-      const { periods, checkpoint_problem: problem } = await ask(`api/streams/${name(this.#stream)}/coverage?seconds=${seconds}`, { signal: request.signal });
-      const warning = problem && h("p", {}, marked("warn", h("span", {}, `Only the records' headers were read: ${problem}.`)));
-      content = [timeline(periods, seconds * 1000), warning];
-    } catch (error) {
-      content = h("p", {}, marked("warn", h("span", {}, `The coverage cannot be read: ${error instanceof Error ? error.message : error}.`)));
-    }
-    if (request.signal.aborted) return;
-    this.#nextAt = Date.now() + REFRESH_MS;
-    show(this.#box, content);
+    /** @type {(box: HTMLElement, query: string, draw: (covered: Covered) => any) => Promise<void>} */
+    const load = async (box, query, draw) => {
+      const content = await ask(`api/streams/${name(this.#stream.name)}/coverage?${query}&since_creation=true`, { signal }).then(draw, (error) => warning(`The coverage cannot be read: ${messageOf(error)}.`));
+      if (!signal.aborted) show(box, content);
+    };
+    const period = this.#dayMs === null ? `seconds=${this.#select.value}` : `from_ms=${this.#dayMs}&to_ms=${this.#dayMs + DAY_MS}`;
+    const endMs = mondayOf(this.#nowMs) + WEEK_MS - this.#page * PAGE_MS;
+    await Promise.all([load(this.#box, period, (it) => this.#timeline(it)), load(this.#days, `from_ms=${endMs - PAGE_MS}&to_ms=${endMs}`, (it) => this.#calendar(it))]);
+    if (!signal.aborted) this.#nextAt = Date.now() + REFRESH_MS;
+  }
+
+  /** @param {Covered} covered */
+  #timeline(covered) {
+    const problem = covered.checkpoint_problem;
+    return [timeline(covered, this.#mayFill ? (gap) => this.#fill(gap) : null), problem && warning(`Only the records' headers were read: ${problem}.`)];
+  }
+
+  /** @param {Covered} covered */
+  #calendar(covered) {
+    /** @type {(label: string, pages: number) => HTMLElement} */
+    const turn = (label, pages) => {
+      const page = this.#page + pages;
+      const onclick = () => {
+        this.#page = page;
+        this.#read();
+      };
+      return h("button", { type: "button", class: "small", "data-key": label, onclick }, label);
+    };
+    const turns = [covered.from_ms > this.#stream.created_ms && turn("Earlier", 1), this.#page > 0 && turn("Later", -1)];
+    return [calendar(covered, this.#dayMs, (dayMs) => this.#choose(dayMs)), h("p", { class: "legend" }, turns)];
+  }
+
+  /** @param {import("./timeline.js").Period} gap */
+  #fill({ from_ms, to_ms }) {
+    const stream = this.#stream.name;
+    const act = async () => {
+      const { written } = await ask(`api/streams/${name(stream)}/backfill?from_ms=${from_ms}&to_ms=${Math.max(to_ms, from_ms + 1)}`, { method: "POST" });
+      this.#read();
+      return written === null ? `The fill of ${stream} goes on, and its status shows the progress.` : `${some(written, "message")} written from the archive.`;
+    };
+    const content = h("p", {}, "The owner asks the archive for the messages from ", time(from_ms), " to ", time(to_ms), ", and writes those that the topic lacks.");
+    return open({ title: `Fill a gap of ${stream}?`, action: "Fill", content, act });
   }
 }
 
-/** @param {Period} period */
-const isGap = (period) => period.state === "gap" || period.state === "filled";
-/** @param {Period} period */
-const cause = (period) => (period.cause === "unknown" ? "unknown cause" : period.cause.replaceAll("_", " "));
-
-/**
- * @param {Period[]} periods
- * @param {number} lengthMs
- */
-function timeline(periods, lengthMs) {
-  const toMs = Math.max(...periods.map((period) => period.to_ms));
-  const fromMs = toMs - lengthMs;
-  /** @param {string} state */
-  const inState = (state) => periods.filter((period) => period.state === state);
-  /** @param {string} state */
-  const total = (state) => span(inState(state).reduce((sum, period) => sum + period.to_ms - period.from_ms, 0));
-  const openGaps = inState("gap").length;
-  const bar = document.createElementNS(SVG, "svg");
-  bar.setAttribute("role", "img");
-  bar.setAttribute("aria-label", `Timeline with ${some(openGaps, "open gap")}`);
-  // Gaps are drawn last, so that nothing hides them.
-  bar.append(...["unknown", "complete", "filled", "gap"].flatMap(inState).map((period) => segment(period, fromMs, lengthMs)));
-  const gaps = periods.filter(isGap).reverse();
-  return [
-    bar,
-    h("div", { class: "ends" }, time(fromMs), time(toMs)),
-    h("p", { class: "legend" }, [
-      marked("good", `complete for ${total("complete")}`),
-      marked(openGaps > 0 ? "bad" : "good", some(openGaps, "open gap")),
-      inState("filled").length > 0 && marked("warn", some(inState("filled").length, "filled gap")),
-      marked("off", `unknown for ${total("unknown")}`),
-    ]),
-    periods.some((period) => period.expired) && h("p", {}, "Retention has removed records of a complete period."),
-    gaps.length > 0 && h("ol", { class: "events" }, gaps.slice(0, GAPS_LISTED_MAX).map(line)),
-    gaps.length > GAPS_LISTED_MAX && h("small", {}, "wsctl connector coverage lists the earlier gaps, and the offsets of all."),
-  ];
-}
-
-/**
- * @param {Period} period
- * @param {number} fromMs
- * @param {number} lengthMs
- */
-function segment(period, fromMs, lengthMs) {
-  /** @param {number} atMs */
-  const percent = (atMs) => (Math.max(0, atMs - fromMs) / lengthMs) * 100;
-  const width = Math.max(percent(period.to_ms) - percent(period.from_ms), isGap(period) ? GAP_WIDTH_MIN : 0);
-  const rect = document.createElementNS(SVG, "rect");
-  // Gaps are taller, for those who do not see their colour.
-  const vertical = isGap(period) ? { y: "0", height: "100%" } : { y: "25%", height: "50%" };
-  const attributes = { class: period.state, x: `${Math.min(percent(period.from_ms), 100 - width)}%`, width: `${width}%`, ...vertical };
-  for (const [key, value] of Object.entries(attributes)) rect.setAttribute(key, value);
-  const title = document.createElementNS(SVG, "title");
-  title.textContent = `${period.state} from ${new Date(period.from_ms).toISOString()} to ${new Date(period.to_ms).toISOString()}`;
-  if (period.unknown_reason) title.textContent += `: ${period.unknown_reason.replaceAll("_", " ")}`;
-  if (period.expired) title.textContent += "; retention has removed records";
-  rect.append(title);
-  return rect;
-}
-
-/** @param {Period} gap */
-function line(gap) {
-  const kind = h("span", { class: `kind ${gap.state === "gap" ? "bad" : "warn"}` }, gap.state);
-  return h("li", {}, time(gap.from_ms), " ", kind, " ", h("span", {}, `${millis(gap.to_ms - gap.from_ms)}: ${cause(gap)}`, details(gap)));
-}
-
-/** @param {Period} gap */
-function details(gap) {
-  const symbols = gap.symbols ?? [];
-  const more = symbols.length > SYMBOLS_LISTED_MAX ? ` and ${symbols.length - SYMBOLS_LISTED_MAX} more` : "";
-  const books = gap.books_valid_ms ? ["books are valid again from ", time(gap.books_valid_ms)] : gap.has_books && "books are not known to be valid again";
-  const parts = [
-    gap.ongoing && "it still lasts",
-    symbols.length > 0 && `only ${symbols.slice(0, SYMBOLS_LISTED_MAX).join(", ")}${more}`,
-    gap.covers && `covers ${gap.covers}`,
-    gap.written && `${some(gap.written, "message")} written from the archive`,
-    books,
-    gap.problem,
-  ];
-  return parts.filter(Boolean).map((part) => ["; ", part]);
-}
+/** @param {string} text */
+const warning = (text) => h("p", {}, marked("warn", h("span", {}, text)));

@@ -41,6 +41,7 @@ export function open({ title, action, content, act, danger, wide }) {
       }
     } catch (error) {
       show(refusal, messageOf(error));
+      refusal.scrollIntoView({ block: "center" });
     }
     confirm.toggleAttribute("disabled", false);
     dispatchEvent(new Event("clusterchange"));

@@ -2,39 +2,40 @@
 
 import { field, messageOf, open } from "./dialog.js";
 import { escaped, h, show } from "./elements.js";
+import { configForm } from "./form.js";
 import { ask, askText, name } from "./node.js";
 import { marked } from "./words.js";
 
-/** @typedef {{ name: string, state: string, etag: string, tasks: object[] }} Connector */
+/** @typedef {{ name: string, class: string, state: string, etag: string, tasks: object[] }} Connector */
 /** @typedef {{ key: string, before: string | null, after: string | null }} Change */
 
 /**
- * The first confirmation validates the text and shows what would change. The second applies it, unless it was edited since.
+ * The first confirmation validates the form and shows what would change. The second applies it, unless it was edited since.
  * @param {Connector} connector
  * @param {Record<string, string>} config
  */
 export function edit(connector, config) {
-  const [label, text, hint] = field("Configuration", "config", { rows: 14 }, "JSON. A value with [hidden] keeps its secret as long as you leave it unchanged.");
-  text.value = escaped(JSON.stringify(config, null, 2));
+  const form = configForm(connector.class, config);
+  const hint = h("small", {}, "Empty a field to remove its key. A value with [hidden] keeps its secret as long as you leave it unchanged.");
   const review = h("div", { class: "fields", role: "status" });
   let isReviewed = false;
   /** @type {NonNullable<import("./dialog.js").Dialog["act"]>} */
   const act = async (_, button) => {
-    const edited = text.value;
-    const body = { config: JSON.parse(edited), etag: connector.etag, is_dry_run: !isReviewed };
+    const body = { config: form.read(), etag: connector.etag, is_dry_run: !isReviewed };
     const plan = await ask(`api/streams/${name(connector.name)}/config`, { method: "POST", body });
     if (!body.is_dry_run) return `${connector.name} is configured.`;
-    if (text.value !== edited) return;
+    if (JSON.stringify(form.read()) !== JSON.stringify(body.config)) return;
     show(review, changes(plan.changes), h("p", {}, h("b", {}, plan.effect)), plan.warnings.map((/** @type {string} */ it) => marked("warn", h("span", {}, it))));
     isReviewed = plan.changes.length > 0;
     show(button, isReviewed ? "Apply" : "Review");
-    text.oninput = () => {
+    review.scrollIntoView({ block: "center" });
+    form.element.oninput = () => {
       isReviewed = false;
       show(review);
       show(button, "Review");
     };
   };
-  return open({ title: `Edit ${connector.name}`, action: "Review", content: [label, text, hint, review], act, wide: true });
+  return open({ title: `Edit ${connector.name}`, action: "Review", content: [hint, form.element, review], act, wide: true });
 }
 
 /** @param {Change[]} all */

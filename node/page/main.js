@@ -39,7 +39,7 @@ function headline({ head, totals, problems, stream }) {
   show(at("cluster"), h("b", {}, cluster), ` ${up}/${some(members.length, "node")} up, `, unknown > 0 && `${unknown} unknown, `, leader ? `leader ${leader} (term ${term})` : "no leader");
   if (totals) {
     const wrong = problems.length + totals.troubled;
-    show(at("health"), wrong ? marked("bad", some(wrong, "problem")) : marked("good", "healthy"));
+    show(at("health"), wrong ? marked("bad", some(wrong, "problem")) : totals.open_gaps ? marked("warn", some(totals.open_gaps, "open gap")) : marked("good", "healthy"));
     document.title = escaped(wrong ? `${some(wrong, "problem")}: ${cluster}` : `${cluster}: Twinfeed`);
   } else {
     show(at("health"));

@@ -5,6 +5,7 @@ import { create } from "./create.js";
 import * as dialogs from "./dialogs.js";
 import { h, show } from "./elements.js";
 import { Events } from "./events.js";
+import { marketRow, openGaps } from "./markets.js";
 import { ask, name } from "./node.js";
 import { tasks } from "./tasks.js";
 import { look } from "./watch.js";
@@ -14,7 +15,7 @@ const at = (id) => document.getElementById(id);
 const form = at("wanted");
 
 // Of the list: what the address of the page does not say is as the node has it.
-const wanted = { sort: "state", reverse: false, page: 0, task_page: 0, tasks_apart: true };
+const wanted = { sort: "state", reverse: false, page: 0, task_page: 0, tasks_apart: true, markets_apart: true, market: "" };
 
 const COLUMNS = [
   { sort: "name", title: "Stream" },
@@ -47,7 +48,7 @@ export function told(answer) {
   charts.rate.add(head.now_ms, [totals.rate]);
   charts.waiting.add(head.now_ms, [totals.waiting]);
   events.follow(head.events, head.node);
-  show(at("problems"), problems(answer));
+  show(at("problems"), problems(answer), openGaps(answer.gaps, totals.open_gaps));
   show(at("nodes"), nodes(head));
   show(at("found"), found(answer));
   show(at("streams"), streams(answer));
@@ -84,8 +85,8 @@ function nodes({ members, leader, caller }) {
   return h("table", {}, h("thead", {}, h("tr", {}, head, mayMove && h("td"))), h("tbody", {}, members.map(row)));
 }
 
-function found({ found: streams, tasks, totals }) {
-  const found = streams + tasks.found;
+function found({ found: streams, tasks, markets, totals }) {
+  const found = markets.reduce((sum, market) => sum + market.totals.streams, streams + tasks.found);
   const trouble = () => want({ page: 0 }, "trouble");
   return [
     found === totals.streams ? count(found) : `${count(found)} of ${count(totals.streams)}`,
@@ -93,11 +94,12 @@ function found({ found: streams, tasks, totals }) {
   ];
 }
 
-function streams({ streams, head, totals }) {
+function streams({ streams, markets, page, head, totals }) {
   if (totals.streams === 0) return h("p", { class: "empty" }, "No connectors yet.");
   if (totals.streams === totals.tasks) return null;
-  if (streams.length === 0) return h("p", { class: "empty" }, "No matching streams.");
-  const rows = streams.map((stream) => row(stream, head.now_ms));
+  if (streams.length + markets.length === 0) return h("p", { class: "empty" }, "No matching streams.");
+  const group = (market) => [marketRow(market, () => want({ market: wanted.market === market.name ? "" : market.name })), market.members.map((stream) => row(stream, head.now_ms, "member"))];
+  const rows = [page === 0 && markets.map(group), streams.map((stream) => row(stream, head.now_ms))];
   return h("table", { class: "streams" }, h("thead", {}, h("tr", {}, COLUMNS.map(heading))), h("tbody", {}, rows));
 }
 
@@ -112,7 +114,7 @@ function heading({ sort, title, number, wide, hint }) {
   return h("th", { ...names, ...sorted }, h("button", { type: "button", class: "sort", onclick: act }, title, isSorted && h("span", { "aria-hidden": "true" }, isDown ? " ↓" : " ↑")));
 }
 
-function row(stream, nowMs) {
+function row(stream, nowMs, kind) {
   const { level, word, text } = redundancy(stream);
   const silent = silence(stream, nowMs);
   const said = stream.message || stream.note || stream.history?.[0];
@@ -125,7 +127,7 @@ function row(stream, nowMs) {
     const unseen = h("span", { class: "unseen" }, subscription.connected ? " connected" : " not connected");
     return [marked(subscription.connected ? "good" : "bad", subscription.node), unseen];
   };
-  return h("tr", { "data-key": stream.name }, [
+  return h("tr", { "data-key": stream.name, class: kind }, [
     h("th", { scope: "row" }, h("a", { href: `#/streams/${name(stream.name)}` }, stream.name), said && h("small", {}, said)),
     h("td", {}, state(stream)),
     h("td", { title: text }, marked(level, word)),

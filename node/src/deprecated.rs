@@ -102,6 +102,7 @@ pub(crate) mod pipeline {
                 location,
                 first_epoch,
                 report,
+                provider: Default::default(),
             }
             .with_rules()
         }

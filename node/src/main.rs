@@ -4,7 +4,7 @@ use std::{process::ExitCode, sync::LazyLock};
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use twinfeed_node::{healthcheck, node};
-use twinfeed_tools::{compare, demo, feed, shell, tls, verify};
+use twinfeed_tools::{compare, demo, export, feed, shell, tls, verify};
 
 /// The C library's allocator would keep hundreds of megabytes of unused memory after a burst (docs/adr/0029).
 #[global_allocator]
@@ -38,6 +38,8 @@ enum Command {
     Verify(verify::Args),
     /// Check that two topics received the same records, such as Kafka Connect's and Twinfeed's
     Compare(compare::Args),
+    /// Write a period of a connector or a market to a file, and say whether it is complete (exit 0 or 1)
+    Export(Box<export::Args>),
     /// Create and renew a CA and certificates, for a cluster without an existing CA
     #[command(subcommand)]
     Tls(tls::Command),
@@ -62,6 +64,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Feed(command) => tool(async { command.run().await.map(|()| true) }),
         Command::Verify(args) => tool(verify::run(args)),
         Command::Compare(args) => tool(async { compare::run(&args) }),
+        Command::Export(args) => tool(export::run(*args)),
         Command::Tls(command) => tls::run(command),
         Command::Config(command) => twinfeed_settings::run(command).unwrap_or(ExitCode::FAILURE),
         Command::Completion(args) => tool(async { shell::completion(&args, Arguments::command()).map(|()| true) }),

@@ -287,8 +287,9 @@ async fn start(
         .with_backup_keys(seal(&config.secrets.backup_key))
         .with_streams(worker.reports())
         .with_tasks(tasks.reports(), kafka)
-        .with_connectors(prepared.connectors.defaults.clone(), dial);
+        .with_connectors(prepared.connectors.defaults.clone(), dial.clone());
     admin.taps = taps;
+    let routes = routes.add_service(api::providers::service(admin.clone(), dial.hosts.budgets().clone()));
     metric_sources::connect(metrics, &admin, &worker, credentials.cloned());
 
     spawner.spawn(JobKind::InternalServer, "internal listener", |stop| serve(listeners.internal, routes, stop));

@@ -58,6 +58,11 @@ const BOOK: &str = "websocket/tests/feed/archive.rs::a_book_is_fetched_with_its_
 const BOOK_RULES: &str =
     "websocket/tests/feed/archive.rs::the_settings_of_books_become_their_rules_and_each_changes_the_digest";
 
+const WEIGHTS: &str =
+    "websocket/tests/feed/limits.rs::books_and_fills_of_two_connectors_wait_for_the_weights_before_them";
+const KEYED: &str =
+    "../chaos-tests/tests/exports/files.rs::every_format_has_the_messages_unchanged_and_a_symbol_stays_data";
+
 const DELISTED: &str = "websocket/tests/feed/symbols.rs::the_other_symbols_go_on_when_one_is_delisted_and_it_returns_when_it_is_listed_again";
 const SILENT: &str =
     "websocket/tests/feed/symbols.rs::a_silent_symbol_is_named_and_subscribed_again_on_the_same_connection";
@@ -92,6 +97,11 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
     ("twinfeed.backfill.url", BACKFILL, "GET /v1/BTC"),
     ("twinfeed.backfill.list", BACKFILL, "twinfeed.backfill.list"),
     ("twinfeed.backfill.message", BACKFILL, "twinfeed.backfill.message"),
+    ("twinfeed.host.weight.per.minute", WEIGHTS, "twinfeed.host.weight.per.minute"),
+    ("twinfeed.snapshot.weight", WEIGHTS, "twinfeed.snapshot.weight"),
+    ("twinfeed.backfill.weight", WEIGHTS, "twinfeed.backfill.weight"),
+    ("twinfeed.backfill.latest.url", WEIGHTS, "twinfeed.backfill.latest.url"),
+    ("twinfeed.symbol.key", KEYED, "twinfeed.symbol.key"),
     ("twinfeed.symbols", DELISTED, "KEYS"),
     ("twinfeed.symbols.subscribe", DELISTED, "KEYS"),
     ("twinfeed.symbols.items", DELISTED, "KEYS"),

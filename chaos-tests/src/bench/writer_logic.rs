@@ -200,6 +200,7 @@ fn settings(feeds: u8) -> StreamConfig {
         when_full: twinfeed_writer::WhenFull::DropOldest,
         tells_gaps: false,
         has_history: false,
+        description: None,
         partitions: None,
         symbols: Vec::new(),
         symbol: None,

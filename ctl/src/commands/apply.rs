@@ -1,6 +1,4 @@
-//! `wsctl apply -f`, `diff -f` and `validate -f`: connectors defined in files. All are validated before any is changed.
-
-use std::path::PathBuf;
+//! `wsctl apply`, `diff` and `validate`: connectors defined in files or a recipe. All are validated before any is changed.
 
 use clap::Args;
 use twinfeed_proto::admin::{
@@ -10,6 +8,7 @@ use twinfeed_proto::admin::{
 
 use super::{
     plan::{Plan, Plans, plans},
+    targets::Sources,
     wait::{Condition, until},
 };
 use crate::{
@@ -24,25 +23,16 @@ pub(crate) const APPLY_EXAMPLES: &str = "\
 Examples:
   wsctl connector export > connectors.json
   wsctl apply -f connectors.json --dry-run
-  wsctl apply -f connectors.json";
+  wsctl apply -f connectors.json
+  wsctl apply --recipe binance-spot --name spot --symbols BTCUSDT,ETHUSDT --dry-run";
 pub(crate) const DIFF_EXAMPLES: &str = "Examples:\n  wsctl diff -f connectors.json";
 pub(crate) const VALIDATE_EXAMPLES: &str = "Examples:\n  wsctl validate -f connectors.json";
-
-/// Arguments of `diff` and `validate`.
-#[derive(Debug, Args)]
-pub(crate) struct Files {
-    /// Files or directories of connector definitions (Kafka Connect JSON, YAML, .properties, or Strimzi or
-    /// Confluent resources); - for stdin. A state in a file applies only to a new connector. A definition with
-    /// twinfeed.market.symbols.per.connection stands for the connectors NAME-1, NAME-2 and so on
-    #[arg(short = 'f', long = "file", required = true, num_args = 1.., value_name = "FILE|DIR")]
-    files: Vec<PathBuf>,
-}
 
 /// Arguments of `apply`.
 #[derive(Debug, Args)]
 pub(crate) struct Apply {
     #[command(flatten)]
-    files: Files,
+    sources: Sources,
     /// Show what would change and the effect on each stream, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -52,7 +42,7 @@ pub(crate) struct Apply {
 }
 
 pub(crate) async fn apply(invocation: &mut Invocation, arguments: &Apply) -> Result<(), Error> {
-    let Plans { defined: plans, deletions, doubts } = plans(invocation, &arguments.files.files).await?;
+    let Plans { defined: plans, deletions, doubts } = plans(invocation, &arguments.sources).await?;
     if arguments.dry_run {
         warn(invocation.output, &doubts);
     } else if !doubts.is_empty() {
@@ -175,8 +165,8 @@ fn failed_at(plan: &Plan, error: Error) -> Error {
 }
 
 /// Prints the differences. Returns 0 if there are none, otherwise 1.
-pub(crate) async fn diff(invocation: &mut Invocation, files: &Files) -> Result<u8, Error> {
-    let Plans { defined: plans, deletions, doubts } = plans(invocation, &files.files).await?;
+pub(crate) async fn diff(invocation: &mut Invocation, sources: &Sources) -> Result<u8, Error> {
+    let Plans { defined: plans, deletions, doubts } = plans(invocation, sources).await?;
     warn(invocation.output, &doubts);
     let mut differing = Series::new(invocation.output);
     for plan in plans.iter().filter(|plan| !plan.is_done()) {
@@ -193,8 +183,8 @@ pub(crate) async fn diff(invocation: &mut Invocation, files: &Files) -> Result<u
     Ok(if deletions.is_empty() && plans.iter().all(Plan::is_done) { EXIT_OK } else { EXIT_FAILURE })
 }
 
-pub(crate) async fn validate(invocation: &mut Invocation, files: &Files) -> Result<(), Error> {
-    let Plans { defined: plans, doubts, .. } = plans(invocation, &files.files).await?;
+pub(crate) async fn validate(invocation: &mut Invocation, sources: &Sources) -> Result<(), Error> {
+    let Plans { defined: plans, doubts, .. } = plans(invocation, sources).await?;
     warn(invocation.output, &doubts);
     let mut valid = Series::new(invocation.output);
     for plan in &plans {

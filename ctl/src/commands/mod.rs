@@ -11,9 +11,10 @@ mod help;
 pub(crate) mod node;
 mod plan;
 pub(crate) mod plugin;
+pub(crate) mod recipe;
 pub(crate) mod shell;
 mod status;
-mod targets;
+pub(crate) mod targets;
 pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod version;
@@ -41,6 +42,7 @@ pub(crate) async fn run(cli: Cli) -> Result<u8, Error> {
         Command::Context(command) => context::run(&cli.global, output, command),
         Command::Completion { shell } => shell::completion(output, &shell),
         Command::Man { dir } => shell::man(output, dir.as_ref()),
+        Command::Recipe(command) => recipe::run(output, &command),
         Command::Version => version::run(output),
         command => return run_remote(&cli.global, command).await,
     };
@@ -60,11 +62,11 @@ async fn dispatch(invocation: &mut Invocation, command: Command) -> Result<u8, E
     match command {
         Command::Status => return status::run(invocation).await,
         Command::Connector(command) => return connector::run(invocation, command).await,
-        Command::Diff(files) => return apply::diff(invocation, &files).await,
+        Command::Diff(sources) => return apply::diff(invocation, &sources).await,
         Command::Check(arguments) => return check::run(invocation, &arguments).await,
         Command::Drill(arguments) => return drill::run(invocation, &arguments).await,
         Command::Apply(arguments) => apply::apply(invocation, &arguments).await?,
-        Command::Validate(files) => apply::validate(invocation, &files).await?,
+        Command::Validate(sources) => apply::validate(invocation, &sources).await?,
         Command::Top(arguments) => top::run(invocation, &arguments).await?,
         Command::Plugin(command) => plugin::run(invocation, command).await?,
         Command::Cluster(command) => cluster::run(invocation, command).await?,
@@ -82,6 +84,7 @@ async fn dispatch(invocation: &mut Invocation, command: Command) -> Result<u8, E
         | Command::Help { .. }
         | Command::Completion { .. }
         | Command::Man { .. }
+        | Command::Recipe(_)
         | Command::Version => {
             unreachable!("local commands are handled in `run`")
         }

@@ -1,7 +1,7 @@
 //! The changes that connector files would cause, computed by the cluster with validate-only requests. The first step of
 //! `apply`, `diff` and `validate`.
 
-use std::{collections::BTreeSet, fmt::Write as _, path::PathBuf};
+use std::{collections::BTreeSet, fmt::Write as _};
 
 use serde_json::{Value, json};
 use tonic::{Code, Status};
@@ -10,7 +10,7 @@ use twinfeed_proto::admin::{
     connector_service_client::ConnectorServiceClient,
 };
 
-use super::targets::{self, Target, Targets};
+use super::targets::{self, Sources, Target, Targets};
 use crate::{
     bulk,
     connection::{Call, Connection},
@@ -49,11 +49,11 @@ pub(super) struct Plans {
 ///
 /// # Errors
 /// The error of the last invalid configuration. Earlier ones have already been printed to stderr.
-pub(super) async fn plans(invocation: &mut Invocation, files: &[PathBuf]) -> Result<Plans, Error> {
+pub(super) async fn plans(invocation: &mut Invocation, sources: &Sources) -> Result<Plans, Error> {
     let mut plans: Vec<Plan> = Vec::new();
     let mut wrong: Option<Error> = None;
     let mut wrong_markets = BTreeSet::new();
-    let Targets { wanted, emptied, doubts } = targets::read(invocation, files).await?;
+    let Targets { wanted, emptied, doubts } = targets::read(invocation, sources).await?;
     let bar = bulk::progress_bar(invocation.output, "Validating", wanted.len());
     let call = invocation.read();
     let request =

@@ -1,7 +1,8 @@
 //! Fetches a list of symbols with one HTTP request, from the machine on which `wsctl` runs.
 
-use std::time::Duration;
+use std::{io::Read as _, time::Duration};
 
+use flate2::read::MultiGzDecoder;
 use http::{Request, Uri, header};
 use http_body_util::{BodyExt as _, Empty, LengthLimitError, Limited};
 use hyper::{body::Bytes, client::conn::http1};
@@ -43,6 +44,7 @@ async fn exchange(url: &Uri, bytes_max: usize) -> Result<Vec<u8>, String> {
     let request = Request::get(format!("{}{query}", url.path()))
         .header(header::HOST, authority(url))
         .header(header::USER_AGENT, USER_AGENT)
+        .header(header::ACCEPT_ENCODING, "gzip")
         .body(Empty::<Bytes>::new())
         .map_err(|error| error.to_string())?;
     let mut reading = std::pin::pin!(async {
@@ -54,7 +56,9 @@ async fn exchange(url: &Uri, bytes_max: usize) -> Result<Vec<u8>, String> {
                 if status.is_redirection() { "; use the final URL, because wsctl follows no redirect" } else { "" };
             return Err(format!("the server answered {status}{hint}"));
         }
+        let is_gzip = response.headers().get(header::CONTENT_ENCODING).is_some_and(|it| it == "gzip");
         match Limited::new(response.into_body(), bytes_max).collect().await {
+            Ok(body) if is_gzip => decompress(&body.to_bytes(), bytes_max),
             Ok(body) => Ok(body.to_bytes().into()),
             Err(error) if error.is::<LengthLimitError>() => Err(format!("the response exceeds {bytes_max} bytes")),
             Err(error) => Err(format!("the response is truncated: {}", root_cause(&*error))),
@@ -65,5 +69,14 @@ async fn exchange(url: &Uri, bytes_max: usize) -> Result<Vec<u8>, String> {
         read = &mut reading => read,
         // The connection has ended, but the whole response may have arrived.
         _ = connection => reading.await,
+    }
+}
+
+fn decompress(body: &[u8], bytes_max: usize) -> Result<Vec<u8>, String> {
+    let mut plain = Vec::new();
+    match MultiGzDecoder::new(body).take(bytes_max as u64 + 1).read_to_end(&mut plain) {
+        Ok(length) if length <= bytes_max => Ok(plain),
+        Ok(_) => Err(format!("the response exceeds {bytes_max} bytes")),
+        Err(error) => Err(format!("the response cannot be decompressed: {error}")),
     }
 }

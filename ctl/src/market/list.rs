@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{
     filter::Filter,
+    heading::{self, FirstEntry},
     keys::{FIELD, LIST, MATCH},
     some_of,
 };
@@ -15,8 +16,8 @@ use super::{
 const SYMBOLS_MAX: usize = 100_000;
 /// Long enough for the 78-digit identifiers of prediction markets.
 const SYMBOL_BYTES_MAX: usize = 128;
-/// First lines that name the column of a spreadsheet.
-const HEADINGS: [&str; 6] = ["symbol", "symbols", "ticker", "tickers", "instrument", "instruments"];
+/// Begins the title of a section in a watchlist of TradingView: `A,###ALTS,B`.
+const SECTION: &str = "###";
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
 /// Characters that show that the text is markup, a template or a table.
 const NOT_IN_A_SYMBOL: [char; 10] = [',', ';', '"', '`', '\\', '<', '>', '{', '}', '\u{fffd}'];
@@ -47,7 +48,7 @@ pub(super) struct Listed {
 
 /// Reads the comma-separated value of a key.
 pub(super) fn of_key(value: &str) -> Result<Listed, String> {
-    let symbols = super::split(value).map(checked).collect::<Result<_, _>>()?;
+    let symbols = super::split(value).filter(|it| !it.starts_with(SECTION)).map(checked).collect::<Result<_, _>>()?;
     distinct(Listed { symbols, warnings: Vec::new() })
 }
 
@@ -106,17 +107,31 @@ fn name_of(value: &Value) -> Option<String> {
 
 /// Reads one symbol on each line, or a single line of separated symbols. `#` begins a comment.
 fn of_lines(text: &str) -> Result<Listed, String> {
-    let lines = (1..).zip(text.lines().flat_map(|line| line.split('\r')));
-    let mut rows: Vec<(usize, Vec<&str>)> =
-        lines.map(|(number, line)| (number, cells(line))).filter(|(_, cells)| !cells.is_empty()).collect();
-    let is_single_line = rows.len() == 1;
+    let lines = (1..).zip(text.lines().flat_map(|line| line.split('\r')).map(trim));
+    let lines: Vec<(usize, &str)> = lines.filter(|(_, line)| !line.is_empty()).collect();
     let mut listed = Listed::default();
-    if let Some((number, cells)) = rows.first()
-        && let [heading] = cells[..]
-        && HEADINGS.contains(&heading.to_lowercase().as_str())
-    {
-        listed.warnings.push(format!("line {number}: {heading:?} is read as a heading, and not as a symbol"));
-        rows.remove(0);
+    let mut rows: Vec<(usize, Vec<&str>)> = Vec::new();
+    for &(number, line) in &lines {
+        let (content, comment) = line.split_at(comment_start(line, lines.len() == 1));
+        if content.contains(SEPARATORS) && comment.contains(SEPARATORS) {
+            listed.warnings.push(format!("line {number}: # begins a comment, so the rest of the line is not read"));
+        }
+        rows.extend(Some((number, cells(content))).filter(|(_, cells)| !cells.is_empty()));
+    }
+    let is_single_line = rows.len() == 1;
+    let entries: Vec<&str> = rows.iter().flat_map(|(_, cells)| cells).copied().collect();
+    if let Some((number, cells)) = rows.first_mut().filter(|(_, cells)| is_single_line || cells.len() == 1) {
+        let first = cells[0];
+        match heading::classify(first, &entries[1..]) {
+            FirstEntry::Heading => {
+                listed.warnings.push(format!("line {number}: {first:?} is read as a heading, and not as a symbol"));
+                cells.remove(0);
+            }
+            FirstEntry::Doubtful => listed.warnings.push(format!(
+                "line {number}: {first:?} is read as a symbol, but is spelled unlike the others; remove it if it is a heading"
+            )),
+            FirstEntry::Symbol => {}
+        }
     }
     for (number, cells) in rows {
         if cells.len() > 1 && !is_single_line {
@@ -133,16 +148,24 @@ fn of_lines(text: &str) -> Result<Listed, String> {
     Ok(listed)
 }
 
-/// Returns the cells of a line that are not empty, without their quotes and without the comment.
+/// Returns where the line's comment begins, or its length. The title of a section among symbols is no comment.
+fn comment_start(line: &str, is_only_line: bool) -> usize {
+    let begins_comment = |at: &usize| {
+        let (before, rest) = line.split_at(*at);
+        let is_in_list = if before.is_empty() { is_only_line } else { before.trim_end().ends_with(SEPARATORS) };
+        (before.is_empty() || before.ends_with(char::is_whitespace)) && !(is_in_list && rest.starts_with(SECTION))
+    };
+    line.match_indices('#').map(|(at, _)| at).find(begins_comment).unwrap_or(line.len())
+}
+
+/// Returns the cells that may be symbols, without their quotes.
 fn cells(line: &str) -> Vec<&str> {
-    let line = trim(line);
     // Excel may begin a file with a line that names the separator.
     if line.strip_prefix("sep=").is_some_and(|separator| separator.len() <= 1) {
         return Vec::new();
     }
-    let begins_comment = |at: &usize| *at == 0 || line[..*at].ends_with(char::is_whitespace);
-    let end = line.match_indices('#').map(|(at, _)| at).find(begins_comment).unwrap_or(line.len());
-    line[..end].split(SEPARATORS).map(|cell| unquoted(trim(cell))).filter(|cell| !cell.is_empty()).collect()
+    let cells = line.split(SEPARATORS).map(|cell| unquoted(trim(cell)));
+    cells.filter(|cell| !cell.is_empty() && !cell.starts_with(SECTION)).collect()
 }
 
 fn unquoted(cell: &str) -> &str {

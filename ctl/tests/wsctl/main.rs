@@ -9,5 +9,6 @@ mod failures;
 mod files;
 mod inspection;
 mod markets;
+mod recipes;
 mod saved_files;
 mod verbs;

@@ -139,6 +139,29 @@ fn a_symbol_file_is_read_as_people_save_it() {
 }
 
 #[test]
+fn a_heading_or_a_section_is_no_symbol_and_a_doubt_is_named() {
+    let market = Market::new();
+    for (content, shares, warning) in [
+        ("Pair\nA\nB\n", "A,B", "as a heading"),
+        ("instId\nA-X\nB-X\n", "A-X,B-X", "as a heading"),
+        ("product_id\na\nb\n", "a,b", "as a heading"),
+        ("TRADING PAIRS\nA\nB\n", "A,B", "as a heading"),
+        ("Name, A, B", "A,B", "as a heading"),
+        ("COIN\nID\n", "COIN,ID", ""),
+        ("kPEPE\nB\n", "kPEPE,B", "remove it if it is a heading"),
+        ("A, ###ALTS, B, C", "A,B m-2=C", ""),
+        ("###MY COINS,A,###ALTS,B\n", "A,B", ""),
+        ("### majors, mostly\nA\nB\n", "A,B", ""),
+        ("A, B, # C, D", "A,B", "the rest of the line is not read"),
+    ] {
+        market.cluster.facts().connectors.clear();
+        let Ended { stderr, .. } = market.apply_file(content, "");
+        assert_eq!(market.shares(), format!("m-1={shares}"), "{content:?}: {stderr}");
+        assert!(stderr.contains(warning) && stderr.contains("line 1") != warning.is_empty(), "{content:?}: {stderr}");
+    }
+}
+
+#[test]
 fn an_unusable_list_or_key_changes_nothing() {
     let market = Market::new();
     market.apply("A,B,C");
@@ -164,6 +187,7 @@ fn an_unusable_list_or_key_changes_nothing() {
         ("A", "twinfeed.market.symbols.per.connection=0", "at least 1"),
         ("A", "twinfeed.market.symbol.field=/s", "did you mean twinfeed.market.symbols.field?"),
         ("A", "twinfeed.market.symbols.match=TRADING", "expected a condition"),
+        ("A", "name=", "name is empty"),
         ("A", "twinfeed.symbols=A", "exactly one of"),
     ] {
         market.assert_refused(&market.apply_file(content, keys), why);

@@ -39,8 +39,14 @@ impl<P> Merge<P> {
 
     /// Returns whether a record generated now would directly follow the last frame of the owner's subscription.
     pub fn is_level_with_own(&self) -> bool {
-        let own = self.members[Side::Own.index()].as_ref().filter(|own| own.held.is_empty());
-        own.and_then(MergeInput::aligned).is_some_and(|own| !self.window.is_lagging(own.slot))
+        self.is_level_with(Side::Own)
+    }
+
+    /// Like [`Self::is_level_with_own`], for either subscription.
+    #[doc(hidden)]
+    pub fn is_level_with(&self, side: Side) -> bool {
+        let member = self.members[side.index()].as_ref().filter(|member| member.held.is_empty());
+        member.and_then(MergeInput::aligned).is_some_and(|member| !self.window.is_lagging(member.slot))
     }
 
     fn push(&mut self, fingerprint: Fingerprint, bytes: usize, payload: P, ordinal: u64) {

@@ -40,11 +40,36 @@ pub const UPDATE_FIRST_FIELD: &str = "twinfeed.snapshot.update.first.field";
 pub const UPDATE_PREVIOUS_FIELD: &str = "twinfeed.snapshot.update.previous.field";
 pub const UPDATE_MATCH: &str = "twinfeed.snapshot.update.match";
 
+pub(crate) const BACKFILL_LATEST_URL: &str = "twinfeed.backfill.latest.url";
+pub(crate) const BACKFILL_WEIGHT: &str = "twinfeed.backfill.weight";
+pub(crate) const SNAPSHOT_WEIGHT: &str = "twinfeed.snapshot.weight";
+pub(crate) const HOST_WEIGHT_PER_MINUTE: &str = "twinfeed.host.weight.per.minute";
+pub(crate) const RATE_MAX: u64 = 60_000;
+
+const WEIGHTS: KeyKind = KeyKind::Number { min: 1, max: 1_000_000_000 };
 const METHODS: KeyKind = KeyKind::Choice(&["GET", "POST"]);
-const RATES: KeyKind = KeyKind::Number { min: 1, max: 60_000 };
+const RATES: KeyKind = KeyKind::Number { min: 1, max: RATE_MAX as i64 };
 
 /// The definitions of these keys.
 pub(super) const ARCHIVE_TABLE: &[Key] = &[
+    Key::new(
+        HOST_WEIGHT_PER_MINUTE,
+        WEIGHTS,
+        "The provider's limit on the weight of all requests from one address in a minute. The books and fills of all connectors on all \
+         nodes use at most 90 % of it on each host. With it, the two keys that end in requests.per.minute have no default.",
+    )
+    .low(),
+    Key::new(BACKFILL_WEIGHT, WEIGHTS, "Weight that the provider counts for one request to the archive.").or("1").low(),
+    Key::new(SNAPSHOT_WEIGHT, WEIGHTS, "Weight that the provider counts for one request for a book.").or("1").low(),
+    Key::new(
+        BACKFILL_LATEST_URL,
+        KeyKind::Text,
+        "For an archive that is asked by sequence number: the URL of a channel's newest messages, on the same host. It saves a search \
+         of about 20 requests for each channel that has no record yet. May contain {channel} and references.",
+    )
+    .low()
+    .secrecy(Secrecy::Url)
+    .references(References::UpgradeTemplate),
     Key::new(BACKFILL_METHOD, METHODS, "Method of a request to the archive. If unset, it is POST with a body, and otherwise GET.")
         .low(),
     Key::new(

@@ -190,6 +190,12 @@ impl Pointer {
         Some(text.map_or(Cow::Borrowed(found), Cow::Owned))
     }
 
+    /// Returns the pointer with each of its names replaced.
+    #[doc(hidden)]
+    pub fn with_names(&self, replace: impl Fn(&str) -> String) -> Self {
+        Self(self.0.iter().map(|name| replace(name)).collect())
+    }
+
     /// Returns [`Self::text`] as a function for the writer.
     #[doc(hidden)]
     pub fn into_reader(self) -> TextReader {

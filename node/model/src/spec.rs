@@ -5,10 +5,12 @@
 mod archive;
 mod backfill;
 mod books;
+mod budget;
 mod buffer;
 mod compression;
 mod connection_rules;
 mod dedup;
+mod description;
 mod errors;
 mod handshake;
 mod headers;
@@ -22,6 +24,7 @@ mod records;
 mod registry;
 mod request;
 mod rules;
+mod symbol_reader;
 mod symbol_template;
 mod symbols;
 mod task;
@@ -37,7 +40,10 @@ use twinfeed_config::{Key, KeyError, KeyKind, KeyReader};
 use twinfeed_dedup::{Distinct, MessageIdentity};
 use twinfeed_writer::WhenFull;
 
+pub(crate) use self::archive::request_placeholders;
 pub use self::buffer::spills;
+#[doc(hidden)]
+pub use self::{budget::RequestWeights, description::describe, symbol_reader::SymbolReader};
 use super::{
     classes::{ALL_CLASSES, WEBSOCKET_CLASS, stream_key},
     connector::{Config, Redundancy},

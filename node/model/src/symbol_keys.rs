@@ -11,6 +11,10 @@ pub const SYMBOLS_UNSUBSCRIBE: &str = "twinfeed.symbols.unsubscribe";
 pub const SYMBOLS_ITEMS: &str = "twinfeed.symbols.items";
 pub const SYMBOLS_PER_MESSAGE: &str = "twinfeed.symbols.per.message";
 pub const SYMBOLS_SILENCE_MS: &str = "twinfeed.symbols.silence.ms";
+pub(crate) const SYMBOL_KEY: &str = "twinfeed.symbol.key";
+/// The key in which `wsctl` names a connector's market.
+#[doc(hidden)]
+pub const MARKET: &str = "wsctl.market";
 
 /// Maximum number of symbols of one connector. Venues allow far fewer on one connection.
 pub const SYMBOLS_MAX: usize = 10_000;
@@ -23,6 +27,14 @@ pub(super) const SYMBOL_TABLE: &[Key] = &[
         KeyKind::Text,
         "JSON pointer to the symbol in a message, such as /data/s. It is compared with twinfeed.symbols regardless of case.",
     )
+    .low(),
+    Key::new(
+        SYMBOL_KEY,
+        KeyKind::Flag,
+        "Whether a record's key is its symbol, as text. The value stays unchanged. A message without a symbol has no key. It needs \
+         twinfeed.symbol.field.",
+    )
+    .or("false")
     .low(),
     Key::new(
         SYMBOLS_SUBSCRIBE,

@@ -10,6 +10,8 @@ use std::{
 
 use tokio::time::{Instant, sleep_until};
 
+use crate::budget::Budgets;
+
 /// Number of dials allowed at once after an idle period, so that a handful of streams to one host do not wait.
 const BURST: u32 = 16;
 /// Interval between further dials to a host. A hundred TLS handshakes a second cost the server about a tenth of a core,
@@ -18,9 +20,9 @@ const SPACING: Duration = Duration::from_millis(10);
 /// Number of hosts above which idle ones are forgotten.
 const HOSTS_MAX: usize = 256;
 
-/// The gates of all hosts.
+/// The gates of all hosts, and their budgets of requests.
 #[derive(Debug, Clone, Default)]
-pub struct DialLimiter(Arc<Mutex<HashMap<String, HostGate>>>);
+pub struct DialLimiter(Arc<Mutex<HashMap<String, HostGate>>>, Budgets);
 
 /// The queue of dials to one host.
 #[derive(Debug, Clone, Copy)]
@@ -52,6 +54,11 @@ impl HostGate {
 }
 
 impl DialLimiter {
+    #[doc(hidden)]
+    pub fn budgets(&self) -> &Budgets {
+        &self.1
+    }
+
     /// Waits until `host` may be dialed and reports each wait to `waits`. If cancelled, the reserved slot goes unused.
     pub async fn wait_for_slot(&self, host: &str, waits: impl Fn(Duration)) {
         loop {

@@ -1,22 +1,27 @@
-//! One HTTP/1.1 request (hyper) on a connection of its own. Redirects are not followed, and the response is bounded in
-//! size and time.
+//! One HTTP/1.1 request (hyper). Redirects are not followed, and the response is bounded in size and time.
 
-use std::time::{Duration, SystemTime};
+use std::{
+    io::Read as _,
+    sync::{Mutex, PoisonError},
+    time::{Duration, SystemTime},
+};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
+use flate2::bufread::MultiGzDecoder;
+use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    time::timeout,
+    time::{Instant, timeout_at},
 };
 use twinfeed_model::{feed_url::Endpoint, secret::Secret, spec_keys::UPGRADE_TIMEOUT_MS};
 
 use super::{
-    client::Client,
+    client::{Bytestream, Client},
     error::{Error, RETRY_AFTER_MAX, printable},
     redactor::Redactor,
     response::excerpt,
@@ -28,6 +33,30 @@ pub const USER_AGENT: &str = concat!("twinfeed/", env!("CARGO_PKG_VERSION"));
 /// set a few dozen.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 const ERROR_SHOWN_CHARS: usize = 160;
+/// The timeout begins again whenever this much of a body has arrived, so that a large one needs no fast line.
+const PROGRESS_BYTES: usize = 256 * 1024;
+/// A connection that has been idle for longer may have been dropped by a NAT without a word.
+const IDLE_MAX: Duration = Duration::from_secs(30);
+const IDLE_CONNECTIONS_MAX: usize = 4;
+/// The longest ban that a venue documents.
+const BAN_MAX: Duration = Duration::from_secs(3 * 86_400);
+
+/// The connections that one connector can use again.
+#[derive(Default)]
+pub struct IdleConnections(Mutex<Vec<IdleConnection>>);
+
+struct IdleConnection {
+    /// Whether it uses TLS, and the host with the port.
+    origin: (bool, String),
+    since: Instant,
+    connection: Connection<Box<dyn Bytestream>>,
+}
+
+/// It makes progress only during a request, and so needs no task.
+struct Connection<S: AsyncRead + AsyncWrite + Unpin> {
+    sender: http1::SendRequest<Full<Bytes>>,
+    driver: Box<Fuse<http1::Connection<TokioIo<S>, Full<Bytes>>>>,
+}
 
 /// A request. No `Debug`: it may hold secrets.
 pub struct Request<'a> {
@@ -91,8 +120,12 @@ impl<'a> Request<'a> {
 
     fn build(&self) -> http::Result<http::Request<Full<Bytes>>> {
         let mut request = http::Request::builder().method(&self.method).uri(&self.endpoint.path_and_query);
-        let defaults =
-            [("host", &*self.endpoint.authority), ("user-agent", USER_AGENT), ("accept", "application/json")];
+        let defaults = [
+            ("host", &*self.endpoint.authority),
+            ("user-agent", USER_AGENT),
+            ("accept", "application/json"),
+            ("accept-encoding", "gzip"),
+        ];
         for (name, value) in defaults.into_iter().filter(|(name, _)| !self.has_header(name)) {
             request = request.header(name, value);
         }
@@ -109,9 +142,15 @@ impl<'a> Request<'a> {
 impl Response {
     /// Returns the server's `Retry-After`, capped.
     pub fn retry_after(&self) -> Option<Duration> {
+        Some(self.ban()?.min(RETRY_AFTER_MAX))
+    }
+
+    /// Returns `Retry-After` for a request that can wait. An earlier one would prolong the ban.
+    #[doc(hidden)]
+    pub fn ban(&self) -> Option<Duration> {
         let header = |name| self.headers.get(name).and_then(|value| value.to_str().ok());
         let asked = retry_after(header(header::RETRY_AFTER)?, header(header::DATE), SystemTime::now())?;
-        Some(asked.min(RETRY_AFTER_MAX))
+        Some(asked.min(BAN_MAX))
     }
 
     /// Describes an error response, as in `answered 403: invalid key`.
@@ -130,12 +169,35 @@ impl Response {
 impl Client<'_> {
     /// Sends a request and reads the whole response. Values that an error must not repeat are recorded in `sent`.
     pub async fn send(&self, request: &Request<'_>, sent: &mut Redactor) -> Result<Response, HttpError> {
+        self.send_reusing(request, &IdleConnections::default(), sent).await
+    }
+
+    /// Like [`Self::send`], over an idle connection if there is one. The request must be safe to repeat.
+    #[doc(hidden)]
+    pub async fn send_reusing(
+        &self,
+        request: &Request<'_>,
+        idle: &IdleConnections,
+        sent: &mut Redactor,
+    ) -> Result<Response, HttpError> {
         sent.note_query(&request.endpoint.path_and_query);
-        let built = request.build().map_err(|_| HttpError::InvalidRequest)?;
-        let stream = self.open(request.endpoint, request.client_pem, sent).await?;
-        let exchanged =
-            timeout(Duration::from_millis(self.step_ms), exchange(stream, built, request.response_bytes_max));
-        exchanged.await.map_err(|_| HttpError::TimedOut { limit_ms: self.step_ms })?
+        let origin = (request.endpoint.secure, request.endpoint.address());
+        let mut reused = idle.take(&origin);
+        loop {
+            let built = request.build().map_err(|_| HttpError::InvalidRequest)?;
+            let is_reused = reused.is_some();
+            let mut connection = match reused.take() {
+                Some(connection) => connection,
+                None => Connection::over(self.open(request.endpoint, request.client_pem, sent).await?).await?,
+            };
+            match connection.exchange(built, request.response_bytes_max, Some(self.step_ms)).await {
+                // The server has closed the connection while it was idle.
+                Err(HttpError::NoResponse(_)) if is_reused => {}
+                result => {
+                    return result.inspect(|_| idle.keep(IdleConnection { origin, since: Instant::now(), connection }));
+                }
+            }
+        }
     }
 
     /// Fetches a document over TLS. An error is worded as the rest of a sentence that begins with the URL.
@@ -162,28 +224,76 @@ pub async fn get_over(
 ) -> Result<Response, HttpError> {
     let request = http::Request::get(path).header(header::HOST, authority).header(header::CONNECTION, "close");
     let request = request.body(Full::default()).map_err(|_| HttpError::InvalidRequest)?;
-    exchange(stream, request, response_bytes_max).await
+    Connection::over(stream).await?.exchange(request, response_bytes_max, None).await
 }
 
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: http::Request<Full<Bytes>>,
-    bytes_max: usize,
-) -> Result<Response, HttpError> {
-    let mut http = http1::Builder::new();
-    let (mut sender, connection) = http.max_buf_size(RESPONSE_BYTES_MAX).handshake(TokioIo::new(stream)).await?;
-    let mut answering = std::pin::pin!(async {
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        let body = Limited::new(body, bytes_max).collect().await;
-        let body = body.map_err(|_| HttpError::IncompleteBody { bytes_max })?;
-        Ok(Response { status: head.status, headers: head.headers, body: body.to_bytes() })
-    });
-    tokio::select! {
-        biased;
-        answered = &mut answering => answered,
-        // The connection has ended, but the response may already have been read.
-        _ = connection => answering.await,
+impl IdleConnections {
+    fn take(&self, origin: &(bool, String)) -> Option<Connection<Box<dyn Bytestream>>> {
+        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.retain(|it| it.since.elapsed() < IDLE_MAX);
+        let newest = idle.iter().rposition(|it| it.origin == *origin)?;
+        Some(idle.remove(newest).connection)
     }
+
+    fn keep(&self, used: IdleConnection) {
+        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if idle.len() < IDLE_CONNECTIONS_MAX && !used.connection.driver.is_terminated() {
+            idle.push(used);
+        }
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    async fn over(stream: S) -> Result<Self, HttpError> {
+        let mut http = http1::Builder::new();
+        let (sender, driver) = http.max_buf_size(RESPONSE_BYTES_MAX).handshake(TokioIo::new(stream)).await?;
+        Ok(Self { sender, driver: Box::new(driver.fuse()) })
+    }
+
+    async fn exchange(
+        &mut self,
+        request: http::Request<Full<Bytes>>,
+        bytes_max: usize,
+        limit_ms: Option<u64>,
+    ) -> Result<Response, HttpError> {
+        let Self { sender, driver } = self;
+        let incomplete = || HttpError::IncompleteBody { bytes_max };
+        let mut answering = std::pin::pin!(async {
+            let mut since = Instant::now();
+            within(limit_ms, since, sender.ready()).await??;
+            let (head, body) = within(limit_ms, since, sender.send_request(request)).await??.into_parts();
+            let (mut frames, mut body) = (Limited::new(body, bytes_max), Vec::new());
+            while let Some(frame) = within(limit_ms, since, frames.frame()).await? {
+                let steps = body.len() / PROGRESS_BYTES;
+                body.extend_from_slice(&frame.map_err(|_| incomplete())?.into_data().unwrap_or_default());
+                since = if body.len() / PROGRESS_BYTES > steps { Instant::now() } else { since };
+            }
+            let body = decoded(&head.headers, body, bytes_max).ok_or_else(incomplete)?;
+            Ok(Response { status: head.status, headers: head.headers, body: body.into() })
+        });
+        tokio::select! {
+            biased;
+            answered = &mut answering => answered,
+            // The connection has ended, but the response may already have been read.
+            _ = driver => answering.await,
+        }
+    }
+}
+
+async fn within<T>(limit_ms: Option<u64>, since: Instant, step: impl Future<Output = T>) -> Result<T, HttpError> {
+    let Some(limit_ms) = limit_ms else { return Ok(step.await) };
+    timeout_at(since + Duration::from_millis(limit_ms), step).await.map_err(|_| HttpError::TimedOut { limit_ms })
+}
+
+/// Returns a body without its gzip encoding, or `None` if that is damaged or expands beyond the limit.
+fn decoded(headers: &HeaderMap, body: Vec<u8>, bytes_max: usize) -> Option<Vec<u8>> {
+    let is_gzip = |value: &HeaderValue| value.as_bytes().to_ascii_lowercase().ends_with(b"gzip");
+    if body.is_empty() || !headers.get(header::CONTENT_ENCODING).is_some_and(is_gzip) {
+        return Some(body);
+    }
+    let mut plain = Vec::new();
+    MultiGzDecoder::new(&body[..]).take((bytes_max as u64).saturating_add(1)).read_to_end(&mut plain).ok()?;
+    (plain.len() <= bytes_max).then_some(plain)
 }
 
 /// Returns the header value for basic authentication (RFC 7617) with `user:password`.

@@ -3,9 +3,11 @@
 //!
 //! `client` opens a byte stream (`policy`, `proxy`, `tls`), and `http` sends one request over it. `secrets` resolves
 //! references within the limits of `secret_access`, and `redactor` keeps their values out of the server's text in an `error`.
-//! `token` caches the OAuth 2.0 tokens that `grant` requests, and `hosts` limits the rate of dials.
+//! `token` caches the OAuth 2.0 tokens that `grant` requests, `hosts` limits the rate of dials, and `budget` that of requests.
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod budget;
 mod client;
 pub mod error;
 mod grant;
@@ -27,6 +29,8 @@ mod verifier;
 pub use client::{Bytestream, Client, with_timeout};
 pub use error::{DialStage, Error, UpgradeRefusal};
 pub use hosts::DialLimiter;
+#[doc(hidden)]
+pub use http::IdleConnections;
 pub use http::{HttpError, Request, Response, USER_AGENT, basic_authorization, get_over};
 pub use options::{DialOptions, fetch};
 pub use policy::Policy;

@@ -191,7 +191,10 @@ impl Admin {
             return check_etag(expected_revision, find_connector(&self.confirmed_snapshot().await?, name)?);
         }
         let command = Command::DeleteConnector { name: name.to_owned(), expected_revision };
-        self.change(caller, command, options.request_id, Subject::connector(name)).await
+        let before = self.raft.state().borrow().clone();
+        self.change(caller, command, options.request_id, Subject::connector(name)).await?;
+        self.record_deletion(&before, name).await;
+        Ok(())
     }
 
     /// Pauses, stops or resumes a connector, and returns the cluster after that. Resuming a failed one restarts it.

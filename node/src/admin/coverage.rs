@@ -3,7 +3,10 @@
 use std::{ops::Range, sync::Arc, time::Duration};
 
 use tokio::time::{Instant, timeout_at};
-use twinfeed_cluster::health::{Condition, ConnectorState};
+use twinfeed_cluster::{
+    control::State,
+    health::{Condition, ConnectorState},
+};
 use twinfeed_kafka::{
     checkpoints::{self, Coverage, CoverageRequest},
     kafka::{self, StreamLocation, record::stream_id},
@@ -13,6 +16,7 @@ use twinfeed_model::{
     spec::{ConnectorSpec, RecordPolicy},
 };
 use twinfeed_runtime::clock::wall_ms;
+use twinfeed_writer::history::Description;
 
 use super::{Admin, Caller, Error, KAFKA_UNAVAILABLE, find_connector};
 
@@ -54,6 +58,22 @@ impl CoverageWindow {
 }
 
 impl Admin {
+    /// Notes in the checkpoint topic that a market has lost a connector. Otherwise its exports would take that one for paused.
+    pub(super) async fn record_deletion(&self, before: &State, name: &str) {
+        let member = before.connectors().get(name).filter(|connector| connector.market().is_some());
+        let Some((connector, options)) = member.zip(self.kafka.as_deref()) else { return };
+        // A repeated request succeeds without deleting a connector that has been created since.
+        let after = self.raft.read().await;
+        if !after.is_ok_and(|state| state.connectors().get(name).is_none_or(|it| it.created != connector.created)) {
+            return;
+        }
+        let options = kafka::Options { cluster: before.cluster_id().clone(), ..options.clone() };
+        let deletion =
+            Description { connector: name.to_owned(), since_ms: wall_ms(), deleted: true, ..Description::default() };
+        let stream = stream_id(&options.cluster, name, connector.created);
+        drop(checkpoints::record(&options, stream, vec![Arc::new(deletion).entry()]));
+    }
+
     /// Returns the bounds of the window, and what is known about it.
     pub(crate) async fn coverage(
         &self,

@@ -11,6 +11,7 @@ pub mod http;
 mod log_levels;
 mod page;
 mod plugins;
+pub(crate) mod providers;
 
 pub use crate::{
     admin::{Admin, Limits},

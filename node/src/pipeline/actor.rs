@@ -298,6 +298,7 @@ impl WriterActor {
             WriterOutput::StayAway { stream, for_ms } => {
                 self.connections.suspend_reconnects(stream, Duration::from_millis(for_ms))
             }
+            WriterOutput::AwaitBookTurn { stream, is_urgent } => self.await_book_turn(stream, is_urgent),
             WriterOutput::FetchBook { stream, hold, symbol } => self.fetch_book(stream, hold, symbol),
             WriterOutput::AskArchive { stream, ticket, request, after_us } => {
                 self.ask_archive(stream, ticket, request, Duration::from_micros(after_us));

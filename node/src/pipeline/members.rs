@@ -121,7 +121,7 @@ impl StreamTable {
         let takes_turns = rules.renewal.is_some() || options.feed_options.symbols.silence_ms > 0;
         let new_report = || watch::Sender::new(options.report.borrow().clone());
         shared.report = takes_turns.then(|| shared.report.unwrap_or_else(new_report));
-        let marks = RecordMarks::of(rules, &options.feed_options).map(Arc::new);
+        let marks = RecordMarks::with_policy(rules, &options.feed_options, options.policy).map(Arc::new);
         let member = StreamEntry {
             target,
             former_target,
@@ -282,7 +282,8 @@ impl StreamTable {
             // Until recently the stream's records may have had keys, so they may be in any partition.
             target.by_key |= plan.tail_from.offsets().is_some_and(|known| known.len() > 1);
             coverage.have_existed(plan.tail_from.offsets().into_iter().flat_map(topic_change::partitions));
-            let has_keys = options.recipe.as_ref().is_some_and(|config| config.chain.makes_keys());
+            let has_keys = options.policy.keys_by_symbol
+                || options.recipe.as_ref().is_some_and(|config| config.chain.makes_keys());
             Some(LookupRequest {
                 is_first_start: options.first_epoch == Some(plan.unwritten_from),
                 has_history: options.settings.has_history,

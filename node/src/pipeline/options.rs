@@ -1,6 +1,9 @@
 //! Options of a writer's actor: set once for the writer, and for each stream when it joins or is reconfigured.
 
-use std::{panic::AssertUnwindSafe, sync::Arc};
+use std::{
+    panic::AssertUnwindSafe,
+    sync::{Arc, OnceLock},
+};
 
 use tokio::sync::watch;
 use twinfeed_kafka::kafka;
@@ -12,6 +15,7 @@ use twinfeed_model::{
     spec::{FeedOptions, RecordPolicy},
 };
 use twinfeed_runtime::{clock::wall_ms, supervise::Spawner};
+use twinfeed_websocket::Provider;
 use twinfeed_writer::{StreamConfig, reader::PartitionNames};
 
 use super::{producer_init::Confirm, rules, topic_change};
@@ -58,9 +62,15 @@ pub struct StreamDefinition {
     pub(crate) first_epoch: Option<Epoch>,
     /// Channel on which the stream's status is published.
     pub(crate) report: watch::Sender<Arc<WriterReport>>,
+    /// Created for the first request for a book or to the archive.
+    pub(crate) provider: OnceLock<Arc<Provider>>,
 }
 
 impl StreamDefinition {
+    pub(super) fn provider(&self) -> Arc<Provider> {
+        Arc::clone(self.provider.get_or_init(|| Arc::new(Provider::new(self.feed.clone(), self.feed_options.weights))))
+    }
+
     /// Completes the writer's settings with those that follow from the other fields.
     pub(crate) fn with_rules(mut self) -> Self {
         rules::apply(&mut self.settings, &self.feed, &self.feed_options, self.recipe.as_deref());

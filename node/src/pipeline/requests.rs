@@ -15,6 +15,8 @@ pub(super) enum RequestKind {
     Fill,
     /// A read of the stream's history. A stream has one at a time.
     Recall,
+    /// The wait for a turn in the budget for books. A stream has one at a time.
+    BookTurn,
     Book,
     /// A write to the checkpoint topic. It outlasts its stream.
     Record,
@@ -45,7 +47,7 @@ impl StreamRequests {
         kind: RequestKind,
         result: impl Future<Output = WriterInput> + Send + 'static,
     ) {
-        if matches!(kind, RequestKind::Fill | RequestKind::Recall) {
+        if matches!(kind, RequestKind::Fill | RequestKind::Recall | RequestKind::BookTurn) {
             self.take(|request| request.stream == stream && request.kind == kind);
         }
         self.0.push(Request { stream, kind, result: result.boxed() });

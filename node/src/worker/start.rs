@@ -135,11 +135,14 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
     let location = Some(Arc::new(kafka::StreamLocation::of(&spec, policy, stream.0, connector.created_at_ms)));
     let conversion_config = conversion_config_of(&spec, policy, &feed_options);
     let by_key = conversion_config.as_ref().is_some_and(|conversion_config| conversion_config.chain.makes_keys())
+        || policy.keys_by_symbol
         || policy.other_partitions().is_some();
     let others = spec.records.other_topics.clone().into();
     let calendar = spec.records.calendar().map(Arc::new);
     let dated = calendar.is_some().then(Arc::default);
     let target = kafka::Target { by_key, others, dated, ..kafka::Target::new(&spec.topic.name, stream.0) };
+    let description =
+        Some(Arc::new(twinfeed_model::spec::describe(state.cluster_id(), connector, &spec, &feed_options)));
     let feed = Arc::new(spec.feed);
     let url = match (role.line, &feed.secondary_url) {
         (UrlSide::Secondary, Some(url)) => url.clone(),
@@ -170,6 +173,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
             tells_gaps: spec.records.gap_topic.is_some(),
             has_history: true,
             partitions: None,
+            description,
             symbols: Vec::new(),
             symbol: None,
             event_times: None,
@@ -188,6 +192,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
         feed_options,
         location,
         first_epoch: None,
+        provider: Default::default(),
     };
     Ok(definition.with_rules())
 }
@@ -254,7 +259,7 @@ fn conversion_config_of(
     // Unchanged messages need one too if they go to another partition, may become dead letters, or get headers.
     let is_placed = policy.other_partitions().is_some()
         || records.dead_letters.is_some()
-        || RecordMarks::of(&spec.feed.rules, options).is_some();
+        || RecordMarks::with_policy(&spec.feed.rules, options, policy).is_some();
     Some(Arc::new(kafka::ConversionConfig {
         chain: if is_placed { Chain::compile(&records.conversion).ok() } else { records.chain() }?,
         connector: spec.name.as_str().into(),

@@ -317,7 +317,8 @@ def market(cluster, kafka, venue):
 
     cluster.start(1, [])
     cluster.wait_members()
-    definition = (Path(__file__).parents[3] / "deploy/examples/markets/test-market.properties").read_text()
+    released = ["git", "show", "1ef57665:deploy/examples/markets/test-market.properties"]
+    definition = subprocess.check_output(released, cwd=Path(__file__).parent, text=True)
     definition = definition.replace("127.0.0.1:9002", venue).replace("connection=200", "connection=2") + "twinfeed.redundancy=single\n"
     (cluster.root / "market.properties").write_text(definition)
     cluster.wsctl("apply", "-f", str(cluster.root / "market.properties"))

@@ -9,7 +9,7 @@ use twinfeed_model::{
     reply::ReplyTemplate,
     spec::{ArchiveSpec, CHANNEL},
 };
-use twinfeed_net::Redactor;
+use twinfeed_net::{IdleConnections, Redactor};
 use twinfeed_writer::fill::{ArchiveItem, ArchivePage, ArchiveRange, ArchiveRequest, FetchError};
 
 use super::{
@@ -30,11 +30,12 @@ pub async fn fetch_page(
     spec: &ArchiveSpec,
     request: &ArchiveRequest,
 ) -> Result<ArchivePage, FetchError> {
-    Ok(request_page(feed, spec, request).await?)
+    Ok(request_page(feed, &IdleConnections::default(), spec, request).await?)
 }
 
 pub(super) async fn request_page(
     feed: &Subscription,
+    idle: &IdleConnections,
     spec: &ArchiveSpec,
     request: &ArchiveRequest,
 ) -> Result<ArchivePage, RequestError> {
@@ -45,8 +46,9 @@ pub(super) async fn request_page(
     let page = request.page.clone().or_else(first_page).unwrap_or_default();
     values.set("{page}", &page);
 
-    let response = send(feed, &spec.request, &values, RESPONSE_BYTES_MAX).await?;
-    let items = items_of(spec, &response.body).map_err(|why| response.error(&spec.request, &why))?;
+    let sent = spec.latest.as_ref().filter(|_| request.range == ArchiveRange::Latest).unwrap_or(&spec.request);
+    let response = send(feed, idle, sent, &values, RESPONSE_BYTES_MAX).await?;
+    let items = items_of(spec, &values, &response.body).map_err(|why| response.error(sent, &why))?;
     let filter = feed.spec.rules.messages.filter.as_ref();
     let archive_item = |item: &&str| {
         let message = template.as_ref().map_or_else(|| (*item).to_owned(), |template| template.to(item.as_bytes()));
@@ -76,9 +78,11 @@ fn placeholders(spec: &ArchiveSpec, request: &ArchiveRequest) -> Placeholders {
         ArchiveRange::Numbers(from, to) => {
             values.set("{from}", from);
             values.set("{to}", to);
+            values.set("{to_exclusive}", to.saturating_add(1));
             values.set("{count}", to.saturating_sub(*from).saturating_add(1));
             values.set(CHANNEL, &request.symbol);
         }
+        ArchiveRange::Latest => values.set(CHANNEL, &request.symbol),
         ArchiveRange::Window(window) => {
             if !request.symbol.is_empty() {
                 values = Placeholders::of_symbol(&request.symbol);
@@ -121,7 +125,7 @@ async fn message_template(
 }
 
 /// Returns the items of a response. The error completes "the archive answered …".
-fn items_of<'a>(spec: &ArchiveSpec, body: &'a [u8]) -> Result<Vec<&'a str>, String> {
+fn items_of<'a>(spec: &ArchiveSpec, values: &Placeholders, body: &'a [u8]) -> Result<Vec<&'a str>, String> {
     if spec.success.as_ref().is_some_and(|success| !success.is(body)) {
         return Err(format!("without matching {BACKFILL_SUCCESS_MATCH}"));
     }
@@ -130,7 +134,7 @@ fn items_of<'a>(spec: &ArchiveSpec, body: &'a [u8]) -> Result<Vec<&'a str>, Stri
         return Err("with a JSON-RPC error".to_owned());
     }
     let list = match &spec.list {
-        Some(pointer) => pointer.find(body),
+        Some(pointer) => pointer.with_names(|name| values.fill(name, Place::Verbatim)).find(body),
         None => std::str::from_utf8(body).ok(),
     };
     let list = list.and_then(|list| serde_json::from_str::<Vec<&RawValue>>(list).ok());

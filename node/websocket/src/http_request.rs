@@ -11,7 +11,7 @@ use twinfeed_model::{
     spec::{NamedVariable, RequestSpec},
     template::{Piece, Template},
 };
-use twinfeed_net::{Error, HttpError, Redactor, Request, response::excerpt};
+use twinfeed_net::{Error, HttpError, IdleConnections, Redactor, Request, response::excerpt};
 use twinfeed_runtime::clock::wall_ns;
 use twinfeed_writer::fill::FetchError;
 
@@ -35,16 +35,18 @@ pub struct RequestError {
     /// Any other request would fail too, for example because the provider is overloaded or cannot be reached.
     pub concerns_all: bool,
     pub retry_after: Option<Duration>,
+    /// The status with which the provider has refused the request.
+    pub(super) status: Option<StatusCode>,
 }
 
 impl RequestError {
     /// Returns the error of a request that concerns no other one.
     pub fn new(reason: String) -> Self {
-        Self { reason, concerns_all: false, retry_after: None }
+        Self { reason, concerns_all: false, retry_after: None, status: None }
     }
 
-    fn outage(reason: String, retry_after: Option<Duration>) -> Self {
-        Self { reason, concerns_all: true, retry_after }
+    pub(super) fn outage(reason: String, retry_after: Option<Duration>) -> Self {
+        Self { reason, concerns_all: true, retry_after, status: None }
     }
 }
 
@@ -56,8 +58,9 @@ impl From<Error> for RequestError {
 
 #[doc(hidden)]
 impl From<RequestError> for FetchError {
-    fn from(RequestError { reason, concerns_all, retry_after }: RequestError) -> Self {
-        let retry_after_ms = retry_after.map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
+    fn from(RequestError { reason, concerns_all, retry_after, .. }: RequestError) -> Self {
+        let retry_after_ms =
+            retry_after.map(|wait| u64::try_from(wait.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX));
         Self { reason, concerns_all, retry_after_ms }
     }
 }
@@ -138,6 +141,7 @@ impl Placeholders {
 /// Sends the request, and returns its response if the status is successful.
 pub(super) async fn send(
     feed: &Subscription,
+    idle: &IdleConnections,
     spec: &RequestSpec,
     placeholders: &Placeholders,
     response_bytes_max: usize,
@@ -175,7 +179,7 @@ pub(super) async fn send(
 
     let method = spec.method.clone();
     let request = Request { method, headers, body: body.into(), response_bytes_max, ..Request::get(&endpoint) };
-    let response = client.send(&request, &mut values.sent).await.map_err(|error| match error {
+    let response = client.send_reusing(&request, idle, &mut values.sent).await.map_err(|error| match error {
         HttpError::TimedOut { .. } => RequestError::outage(format!("{url} sent {}", error.reason()), None),
         HttpError::IncompleteBody { .. } | HttpError::InvalidRequest => RequestError::new(format!("{url}: {error}")),
         _ => RequestError::outage(error.reason(), None),
@@ -187,9 +191,14 @@ pub(super) async fn send(
     if let Some(bearer) = bearer.filter(|_| status == StatusCode::UNAUTHORIZED) {
         bearer.refused();
     }
-    let retry_after = response.retry_after();
+    let retry_after = response.ban();
     let concerns_all = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS || retry_after.is_some();
-    Err(RequestError { reason: format!("{url} {}", response.refusal(&values.sent)), concerns_all, retry_after })
+    Err(RequestError {
+        reason: format!("{url} {}", response.refusal(&values.sent)),
+        concerns_all,
+        retry_after,
+        status: Some(status),
+    })
 }
 
 /// Returns the variables that the request needs, with the placeholders filled in. The others may make calls of their own.

@@ -8,6 +8,7 @@
 //! (whose `replay` may begin too early), or ahead of an announced disconnect (`renewal`).
 //! `marking` turns the answers to pings into marks, which follow the frames into the inbox.
 //! `archive` fetches the pages of a provider's archive, and `books` order books, both through `http_request`.
+//! `provider` keeps their requests within the budget of the host.
 
 mod archive;
 mod backoff;
@@ -33,6 +34,7 @@ mod moderation;
 mod outgoing;
 mod outlet;
 mod protocol;
+mod provider;
 mod read_ahead;
 mod read_limit;
 mod redirect;
@@ -56,6 +58,8 @@ pub use deprecated::*;
 pub use http_request::RequestError;
 pub use moderation::{READ_PERIOD, ReadPeriod};
 pub use outlet::FailureCause;
+#[doc(hidden)]
+pub use provider::Provider;
 pub use session::{Session, SessionHandle, Subscription};
 pub use twinfeed_net::{
     DialLimiter, DialOptions, DialStage, Error, Policy, SecretSources, TlsConfigs, Tokens, UpgradeRefusal, fetch,

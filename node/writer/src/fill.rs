@@ -168,7 +168,7 @@ impl Filler {
         }
         self.tracker.classifier = Classifier::new(context.config, &rules);
         self.rules = rules;
-        (self.limits, self.is_proven) = Default::default();
+        (self.limits, self.is_proven, self.next_request_us) = Default::default();
         for id in context.owner.recorder.gaps.select(|_| true) {
             context.owner.recorder.gaps.schedule(id).into_iter().for_each(|gap| (gap.attempts, gap.due_ms) = (0, 0));
         }

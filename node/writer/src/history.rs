@@ -4,6 +4,7 @@
 //! keeps the gaps, and `clock` compares this node's clock with Kafka's. [`History`] evaluates what has been read back.
 
 pub(crate) mod clock;
+mod description;
 pub(crate) mod gap_list;
 pub(crate) mod recorder;
 mod records;
@@ -11,6 +12,7 @@ mod records;
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 pub use clock::KafkaTime;
+pub use description::Description;
 pub use recorder::Receipt;
 pub(crate) use records::POSITIONS_KEY;
 pub use records::{
@@ -53,6 +55,7 @@ impl History {
             HistoryRecord::Checkpoint(it) => drop(self.checkpoints.insert((it.epoch, it.part), *it)),
             HistoryRecord::Gap(gap) => drop(self.gaps.insert(key.to_owned(), *gap)),
             HistoryRecord::Positions(positions) => drop(self.positions.insert(key.to_owned(), positions)),
+            HistoryRecord::Description(_) => {}
         }
     }
 

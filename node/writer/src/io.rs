@@ -124,6 +124,11 @@ pub enum WriterInput {
         slot: ConnectionSlot,
         event: SubscriptionEvent,
     },
+    /// The result of [`WriterOutput::AwaitBookTurn`].
+    BookTurn {
+        stream: StreamId,
+        result: Result<(), FetchError>,
+    },
     /// The result of [`WriterOutput::FetchBook`]: the number of the last update that the book contains, and its message.
     BookFetched {
         stream: StreamId,
@@ -328,7 +333,13 @@ pub enum WriterOutput {
         stream: StreamId,
         for_ms: u64,
     },
-    /// Fetch a symbol's order book.
+    /// Wait until the host's budget allows a request for a book. It replaces the stream's last wait.
+    AwaitBookTurn {
+        stream: StreamId,
+        /// A symbol has no valid book.
+        is_urgent: bool,
+    },
+    /// Fetch a symbol's order book at once.
     FetchBook {
         stream: StreamId,
         hold: u64,

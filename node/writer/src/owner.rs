@@ -30,6 +30,7 @@ use crate::{
     record::OutRecord,
     relay::{OwnerMessage, StandbyMessage},
     settings::StreamConfig,
+    snapshots::books::ValidBooks,
     stream::payload::{self, Payload},
     subscription::known_marks::KnownMarks,
 };
@@ -79,6 +80,10 @@ pub(crate) struct StreamOwner {
     /// The sequences of the last record whose commit a fill waits for, and of the last snapshot.
     pub(crate) archived_through: u64,
     pub(crate) inserted_through: u64,
+    /// The books that a successor need not fetch, whether books need the standby's payloads, and how often either has changed.
+    pub(crate) valid_books: ValidBooks,
+    pub(crate) wants_payloads: bool,
+    pub(crate) books_revision: u64,
     pub(crate) symbols: SymbolLedger,
     pub(crate) recorder: Recorder,
     /// This node's subscription.
@@ -125,7 +130,7 @@ struct StandbyPeer {
     refusals: Refusals,
     mark_wanted_ms: Option<u64>,
     /// What the last ledger message of this session was made from.
-    ledger_sent: Option<(Option<u64>, Option<u64>, u64)>,
+    ledger_sent: Option<(Option<u64>, Option<u64>, u64, u64)>,
 }
 
 /// The state of the relay session with the standby.
@@ -198,6 +203,9 @@ impl StreamOwner {
             arrived: VecDeque::new(),
             archived_through: 0,
             inserted_through: 0,
+            valid_books: ValidBooks::default(),
+            wants_payloads: false,
+            books_revision: 0,
             symbols: SymbolLedger::default(),
             recorder: Recorder::default(),
             own: None,
@@ -215,7 +223,7 @@ impl StreamOwner {
         self.merge.configure(settings.merge.clone());
         self.recent_commits = (settings.feeds > 2).then(|| self.recent_commits.take().unwrap_or_default());
         if let Some(order) = &mut self.order {
-            order.configure(settings.order);
+            order.configure(settings);
         }
     }
 

@@ -182,10 +182,41 @@ pub struct HistoryStatus {
     /// No subscription has continued the stream since this time.
     pub interrupted_since_ms: Option<u64>,
     pub fill: Option<FillProgress>,
+    #[serde(skip_serializing_if = "BookStatus::is_empty")]
+    pub books: BookStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pause: Option<RequestPause>,
     /// Why checkpoints cannot be written.
     pub checkpoint_problem: Option<String>,
     /// How far this node's clock is ahead of Kafka's, rounded towards zero to a whole number of seconds.
     pub clock_ahead_ms: i64,
+}
+
+/// The order books that a stream fetches by HTTP.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BookStatus {
+    pub symbols: u64,
+    /// The symbols whose books cannot be rebuilt from the topic now.
+    pub missing: u64,
+    /// Why a book keeps failing.
+    pub problem: Option<String>,
+}
+
+impl BookStatus {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// A time in which no request is sent to the stream's provider.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RequestPause {
+    pub until_ms: u64,
+    pub reason: String,
 }
 
 /// The state of one fill.

@@ -8,7 +8,7 @@ use crate::{
     Epoch, StreamId,
     feed_lag::EventTimeReader,
     fill::ArchiveRules,
-    history::Symbol,
+    history::{Description, Symbol},
     reader::{PartitionNames, TextReader},
     snapshots::{BookRules, RefreshRules},
 };
@@ -53,6 +53,7 @@ pub struct StreamConfig {
     /// The caller keeps the stream's history in a checkpoint topic, and names the partitions for it.
     pub has_history: bool,
     pub partitions: Option<PartitionNames>,
+    pub description: Option<Arc<Description>>,
     /// The configured symbols.
     pub symbols: Vec<Symbol>,
     /// These read a message's symbol, its own time in Unix milliseconds, and the cursor from which the feed replays.

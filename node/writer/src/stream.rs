@@ -193,9 +193,19 @@ impl WriterStream {
         self.reporter.set_feeds(settings.feeds);
         self.reporter.revise(settings.revision);
         let is_new = self.settings.revision != settings.revision;
-        let StreamConfig { feeds, revision, partitions, event_times, archive, books, refresh, .. } = settings;
-        self.settings =
-            StreamConfig { feeds, revision, partitions, event_times, archive, books, refresh, ..self.settings.clone() };
+        let StreamConfig { feeds, revision, partitions, description, event_times, archive, books, refresh, .. } =
+            settings;
+        self.settings = StreamConfig {
+            feeds,
+            revision,
+            partitions,
+            description,
+            event_times,
+            archive,
+            books,
+            refresh,
+            ..self.settings.clone()
+        };
         self.configure_books();
         if is_new {
             self.configure_fills(now);

@@ -188,11 +188,13 @@ impl Writer {
             WriterInput::Retarget { stream, topic } => self.retarget(stream, topic, now),
             WriterInput::Leave { stream, at_once } => self.leave(stream, at_once, now),
             WriterInput::Fed { stream, slot, event } => self.fed(stream, slot, event, now),
+            WriterInput::BookTurn { stream, result } => self.with(stream, now, |it, _| it.book_turn(result, now)),
             WriterInput::BookFetched { stream, hold, result } => {
                 self.with(stream, now, |it, _| it.book_fetched(hold, result, now))
             }
             WriterInput::ArchiveAnswered { stream, ticket, result } => {
                 self.with(stream, now, |it, _| {
+                    it.note_pause(result.as_ref().err(), now);
                     it.with_filler(now, |filler, context| filler.fetched(ticket, result, context))
                 });
             }

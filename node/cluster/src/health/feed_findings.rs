@@ -23,7 +23,7 @@ impl Condition<'_> {
                  that {DEDUP_SEQUENCE_FIELD} names a whole number below 2^64"
             )
         });
-        lag.into_iter().chain(numbers).collect()
+        lag.into_iter().chain(numbers).chain(self.request_problems()).collect()
     }
 
     /// Returns the clauses that the feed breaks by its nature. They are no fault of the stream.

@@ -1,10 +1,11 @@
-//! The notes on a stream's open gaps, fills, checkpoints and clocks. They affect neither its state nor the cluster's health.
+//! The notes on a stream's open gaps, fills, books, checkpoints and clocks, which affect neither its state nor the cluster's health,
+//! and the problems of its requests to the provider.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use twinfeed_writer::{
     history::CLOCK_TOLERANCE_MS,
-    report::{FillProgress, HistoryStatus},
+    report::{BookStatus, FillProgress, HistoryStatus},
 };
 
 use super::condition::Condition;
@@ -35,11 +36,24 @@ impl Condition<'_> {
             open_gaps(history, &self.connector.name),
             interruption,
             history.fill.as_ref().map(fill),
+            missing_books(&history.books),
             checkpoints,
             kafka,
         ];
         notes.into_iter().flatten().chain(standbys).collect()
     }
+
+    /// Returns why books or fills do not get their answers.
+    pub(super) fn request_problems(&self) -> Option<String> {
+        let history = self.owner()?.tally.history();
+        let pause =
+            history.pause.as_ref().map(|it| format!("requests are paused until {}: {}", time(it.until_ms), it.reason));
+        pause.or_else(|| Some(format!("an order book cannot be written: {}", history.books.problem.as_ref()?)))
+    }
+}
+
+fn missing_books(BookStatus { symbols, missing, .. }: &BookStatus) -> Option<String> {
+    (*missing > 0).then(|| format!("symbols without a valid order book: {missing} of {symbols}"))
 }
 
 fn open_gaps(history: &HistoryStatus, connector: &str) -> Option<String> {
@@ -122,6 +136,19 @@ mod tests {
         assert_eq!(notes(&case), expected);
         let stuck = reported(json!({ "fill": { "is_stuck": true, "reason": "400" }, "clock_ahead_ms": 1_000 }));
         assert_eq!(notes(&stuck), ["the fill of 1970-01-01T00:00:00Z to 1970-01-01T00:00:00Z is stuck: 400"]);
+    }
+
+    #[test]
+    fn missing_books_are_a_note_and_a_problem_only_if_requests_fail() {
+        let waiting = reported(json!({ "books": { "symbols": 200, "missing": 3 } }));
+        assert_eq!(notes(&waiting), ["symbols without a valid order book: 3 of 200"]);
+        let problems = |history| problems(&reported(history).snapshot, |_| true);
+        assert_eq!(
+            problems(json!({ "books": { "problem": "A: 400" } })),
+            ["trades: an order book cannot be written: A: 400"]
+        );
+        let paused = problems(json!({ "pause": { "until_ms": 9_000, "reason": "403" } }));
+        assert_eq!(paused, ["trades: requests are paused until 1970-01-01T00:00:09Z: 403"]);
     }
 
     #[test]

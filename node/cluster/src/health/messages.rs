@@ -114,7 +114,8 @@ impl Condition<'_> {
 
     /// Returns the problems of the feed, such as a lag or a rejected symbol. The stream runs nevertheless, so they are not part
     /// of [`Self::message`], which keeps a connector from being ready.
-    fn feed_warning(&self) -> Option<String> {
+    #[doc(hidden)]
+    pub fn feed_warning(&self) -> Option<String> {
         let warnings: Vec<String> = self.connection_warning().into_iter().chain(self.feed_problems()).collect();
         (!warnings.is_empty()).then(|| warnings.join("; "))
     }

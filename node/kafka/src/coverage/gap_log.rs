@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use twinfeed_writer::completeness::{GapCause, ReportedGap};
 
 /// Key of the header that lists gaps. Persisted in records: never rename.
-pub(crate) const GAP_HEADER: &str = "tf.gap";
+pub const GAP_HEADER: &str = "tf.gap";
 /// Maximum number of entries in the log, and so in one header, which then has about 6 kB.
 const ENTRIES_MAX: usize = 64;
 /// Maximum number of partitions of time-based topics to remember. One that is forgotten gets all gaps again.

@@ -7,7 +7,7 @@ use std::{
 
 use twinfeed_writer::{
     completeness::GapCause,
-    history::{CLOCK_TOLERANCE_MS, Checkpoint, GapRecord, History, HistoryRecord, Intervals},
+    history::{CLOCK_TOLERANCE_MS, Checkpoint, GapRecord, History, HistoryRecord, Intervals, RecordOrder},
 };
 
 use super::evidence::Evidence;
@@ -50,6 +50,8 @@ pub struct Coverage {
     pub rows: Vec<CoverageRow>,
     /// Why the checkpoint topic could not be read. The rows then rest on the headers alone.
     pub checkpoint_problem: Option<String>,
+    /// Retention may have removed records from before this time.
+    pub retained_ms: u64,
 }
 
 /// A period in Unix milliseconds.
@@ -60,6 +62,9 @@ pub struct CoverageRow {
     pub state: PeriodState,
     /// For a gap, the offset of the first record that reports it, by topic and partition.
     pub offsets: BTreeMap<(String, i32), i64>,
+    /// The stream's last records at the first and at the last report of a gap, if they are known.
+    pub after_record: Option<RecordOrder>,
+    pub ends_after_record: Option<RecordOrder>,
     /// The gap has not ended yet.
     pub is_open: bool,
     /// The gap concerns only these symbols. It is empty if it concerns all.
@@ -108,6 +113,8 @@ impl CoverageRow {
             to_ms: period.end,
             state,
             offsets: BTreeMap::new(),
+            after_record: None,
+            ends_after_record: None,
             is_open: false,
             symbols: BTreeSet::new(),
             covers: String::new(),
@@ -120,12 +127,14 @@ impl CoverageRow {
         }
     }
 
-    fn of_gap(gap: &GapRecord) -> Self {
+    pub fn of_gap(gap: &GapRecord) -> Self {
         let offsets = gap.offsets.iter().flat_map(|(topic, partitions)| {
             partitions.iter().map(|(partition, offset)| ((topic.clone(), *partition), *offset))
         });
         Self {
             offsets: offsets.collect(),
+            after_record: gap.after_record,
+            ends_after_record: gap.after_record.and(gap.after_record.max(gap.ends_after_record)),
             symbols: gap.symbols.iter().map(ToString::to_string).collect(),
             covers: gap.covers.clone(),
             has_books: gap.has_books,
@@ -146,6 +155,8 @@ impl CoverageRow {
             let first = self.offsets.entry(partition).or_insert(offset);
             *first = offset.min(*first);
         }
+        self.after_record = self.after_record.min(later.after_record);
+        self.ends_after_record = self.after_record.and(self.ends_after_record.max(later.ends_after_record));
         self.is_open |= later.is_open;
         self.has_books |= later.has_books;
         self.written += later.written;

@@ -167,7 +167,8 @@ impl Options {
     }
 
     /// Returns whether one of these topics is known to be compacted.
-    pub(crate) fn is_any_compacted<'a>(&self, topics: impl Iterator<Item = &'a str>) -> bool {
+    #[doc(hidden)]
+    pub fn is_any_compacted<'a>(&self, topics: impl Iterator<Item = &'a str>) -> bool {
         let topics: BTreeSet<&str> = topics.collect();
         let is_outdated = |topic: &&str| !self.topics.limits(topic).is_newer_than(POLICY_TTL, Instant::now());
         self.describe(&topics.iter().copied().filter(is_outdated).collect::<Vec<_>>());
@@ -207,7 +208,8 @@ impl Options {
 
     /// Returns the configuration of a reader without group membership: `assign` needs a group name, but nothing here
     /// joins or commits. It has no rack, so that it reads from leaders; `range` says why.
-    pub(crate) fn for_reader(&self) -> ClientConfig {
+    #[doc(hidden)]
+    pub fn for_reader(&self) -> ClientConfig {
         let mut config = self.connection().config(|key| !ALLOWED_FOR_PRODUCERS.contains(&key) && key != RACK);
         keep_reconnect_backoff(&mut config);
         let largest = self.client_bytes_max();

@@ -84,6 +84,12 @@ impl LedgerFields {
     }
 }
 
+/// Returns the "complete through" time of a header, if it has one.
+#[doc(hidden)]
+pub fn complete_through_ms(header: &[u8]) -> Option<u64> {
+    Some(LedgerFields::decode(header)?.complete_through_ms).filter(|at_ms| *at_ms > 0)
+}
+
 /// Returns the id of a connector's stream, which distinguishes its records from those of other streams in a topic.
 /// `created` is the epoch at which the connector was created, so a connector that is deleted and recreated under the
 /// same name is a different stream and inherits nothing.

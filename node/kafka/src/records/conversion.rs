@@ -215,7 +215,8 @@ impl Conversion {
                 (None, Err(failure)) if failure.cause() != Cause::Record => return Err(without_schema(failure).into()),
                 (None, outcome) => outcome.map_err(Fault::from),
             };
-            let choice = self.partition.filter(|_| outcome.is_ok() && !record.is_notice);
+            let is_message = outcome.is_ok() && !record.is_notice;
+            let choice = self.partition.filter(|_| is_message);
             let (topic, payload, mut converted) = match outcome {
                 Ok(Some(made)) => made,
                 Ok(None) => {
@@ -233,6 +234,7 @@ impl Conversion {
             converted
                 .headers
                 .extend(self.marks.iter().filter(|_| !record.is_notice).flat_map(|marks| marks.headers(record)));
+            converted.key = converted.key.or_else(|| self.marks.as_ref().filter(|_| is_message)?.key(record));
             let is_own = *topic == *own.topic;
             let first_number = if is_own {
                 0

@@ -1,4 +1,4 @@
-//! The headers that mark a record by its message, before any transform: its cursor, and whether it is a snapshot.
+//! What a record gets from its message, before any transform: its symbol as the key, its cursor, and whether it is a snapshot.
 
 use std::sync::Arc;
 
@@ -6,18 +6,20 @@ use bytes::Bytes;
 use twinfeed_dedup::SubscriptionId;
 use twinfeed_model::{
     message_match::MessageMatch,
-    spec::{BookSpec, CursorSpec, FeedOptions, FeedRules},
+    spec::{BookSpec, CursorSpec, FeedOptions, FeedRules, RecordPolicy, SymbolReader},
 };
 use twinfeed_writer::record::OutRecord;
 
 /// Persisted in records: never rename.
 pub(crate) const CURSOR_HEADER: &str = "tf.cursor";
-const SNAPSHOT_HEADER: &str = "tf.snapshot";
+#[doc(hidden)]
+pub const SNAPSHOT_HEADER: &str = "tf.snapshot";
 
 #[derive(Debug)]
 pub struct RecordMarks {
     cursor: Option<(Arc<str>, CursorSpec)>,
     snapshot: Option<(Arc<str>, Snapshots)>,
+    key: Option<SymbolReader>,
 }
 
 /// Where a feed's snapshots come from.
@@ -30,12 +32,22 @@ enum Snapshots {
 impl RecordMarks {
     /// Returns `None` if no record of the feed is marked.
     pub fn of(rules: &FeedRules, options: &FeedOptions) -> Option<Self> {
+        Self::with_policy(rules, options, RecordPolicy::default())
+    }
+
+    #[doc(hidden)]
+    pub fn with_policy(rules: &FeedRules, options: &FeedOptions, policy: RecordPolicy) -> Option<Self> {
+        let key = policy.keys_by_symbol.then(|| SymbolReader::new(options.symbol_fields(), &options.symbols.names));
         let cursor = rules.cursor.as_ref().or(options.archive.as_ref().and_then(|archive| archive.cursor.as_ref()));
         let cursor = cursor.map(|spec| (CURSOR_HEADER.into(), spec.clone()));
         let of_feed = rules.snapshot.as_ref().map(|spec| Snapshots::Feed(spec.is_snapshot.clone()));
         let snapshot = of_feed.or_else(|| Some(Snapshots::Http(Box::new(options.books.clone()?))));
         let snapshot = snapshot.map(|snapshots| (SNAPSHOT_HEADER.into(), snapshots));
-        (cursor.is_some() || snapshot.is_some()).then_some(Self { cursor, snapshot })
+        (cursor.is_some() || snapshot.is_some() || key.is_some()).then_some(Self { cursor, snapshot, key })
+    }
+
+    pub(super) fn key(&self, record: &OutRecord) -> Option<Bytes> {
+        Some(self.key.as_ref()?.read(&record.payload)?.into_owned().into())
     }
 
     pub(super) fn headers(&self, record: &OutRecord) -> impl Iterator<Item = (Arc<str>, Option<Bytes>)> {

@@ -3,7 +3,11 @@
 
 use serde_json::Value;
 
-use crate::secret::{HIDDEN, Secret};
+use super::url::is_placeholders;
+use crate::{
+    secret::{HIDDEN, Secret},
+    spec::request_placeholders,
+};
 
 /// Headers that describe the client or the content.
 const PUBLIC_HEADERS: [&str; 8] =
@@ -27,6 +31,8 @@ const PUBLIC_SUBPROTOCOLS: [&str; 9] = [
 const SCHEMES: [&str; 5] = ["basic ", "bearer ", "digest ", "hmac ", "token "];
 /// Stands for a reference while a body is parsed. It is valid JSON both inside a string and outside.
 const PLACEHOLDER: &str = "909090909";
+/// The same for a placeholder of a request, such as `{from_ms}`.
+const REQUEST_VALUE: &str = "818181818";
 
 /// A value for display.
 pub(super) struct Redacted {
@@ -83,6 +89,7 @@ fn is_public_header(name: &str, value: &str) -> bool {
     let lower = value.to_ascii_lowercase();
     let scheme = SCHEMES.iter().find(|scheme| lower.starts_with(**scheme));
     value.is_empty()
+        || is_placeholders(value)
         || PUBLIC_HEADERS.contains(&name.as_str())
         || Secret::new(&value[scheme.map_or(0, |scheme| scheme.len())..]).is_reference()
         || (name == "sec-websocket-protocol" && are_public_subprotocols(value))
@@ -95,8 +102,10 @@ pub(super) fn are_public_subprotocols(list: &str) -> bool {
 
 /// Hides a body entirely if one of its fields has literal text.
 pub(super) fn fields(text: &str) -> Redacted {
-    let mut values = private_fields(&Secret::new(text).with_references_as(PLACEHOLDER));
-    values.retain(|value| !value.replace(PLACEHOLDER, "").is_empty());
+    let body = Secret::new(text).with_references_as(PLACEHOLDER);
+    let body = request_placeholders().into_iter().fold(body, |body, name| body.replace(name, REQUEST_VALUE));
+    let mut values = private_fields(&body);
+    values.retain(|value| !value.replace(PLACEHOLDER, "").replace(REQUEST_VALUE, "").is_empty());
     let shown = if values.is_empty() { text } else { HIDDEN };
     Redacted { shown: shown.to_owned(), has_raw_part: values.iter().any(|value| !value.contains(PLACEHOLDER)) }
 }

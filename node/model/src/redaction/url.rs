@@ -5,14 +5,18 @@ use crate::{
     feed_url::UrlParts,
     secret::{HIDDEN, Secret},
     sensitive::{looks_like_token, sensitive, suspicious},
+    spec::request_placeholders,
 };
 
 /// Query parameters that select data or its format. The value of any other parameter may be a credential.
-const PUBLIC_PARAMETERS: [&str; 36] = [
+const PUBLIC_PARAMETERS: [&str; 39] = [
+    "assetversion",
+    "category",
     "channel",
     "channels",
     "compress",
     "compression",
+    "count",
     "depth",
     "eio",
     "encoding",
@@ -46,8 +50,6 @@ const PUBLIC_PARAMETERS: [&str; 36] = [
     "v",
     "version",
 ];
-/// The placeholders of a backfill URL.
-const PLACEHOLDERS: [&str; 4] = ["{channel}", "{count}", "{from}", "{to}"];
 /// Longest parameter name that is shown. A longer one may be a token.
 const NAME_BYTES_MAX: usize = 24;
 
@@ -81,8 +83,14 @@ fn holds_secret(parameter: &str) -> bool {
     suspicious(parameter) || parameter.split(['=', '/', ',', '@', ':', '|']).any(looks_like_token)
 }
 
+/// Returns whether a text has only placeholders of a request, with punctuation, or the zeros that change a time's unit.
+pub(super) fn is_placeholders(text: &str) -> bool {
+    let rest = request_placeholders().into_iter().fold(text.to_owned(), |text, name| text.replace(name, ""));
+    rest.len() < text.len() && rest.chars().all(|letter| "0.,:-_/".contains(letter))
+}
+
 fn shown_parameter(parameter: &str) -> String {
-    let is_indirect = |text: &str| Secret::new(text).is_reference() || PLACEHOLDERS.contains(&text);
+    let is_indirect = |text: &str| Secret::new(text).is_reference() || is_placeholders(text);
     if parameter.is_empty() || is_indirect(parameter) {
         return parameter.to_owned();
     }
@@ -120,6 +128,7 @@ fn shown_segments(path: &str) -> String {
         let follows = BEFORE_A_SECRET.iter().any(|word| before.to_ascii_lowercase().ends_with(word));
         before = segment;
         shown.push(match segment.split_once('=') {
+            _ if is_placeholders(segment) => segment.to_owned(),
             _ if looks_like_token(segment) || (follows && !segment.is_empty()) => HIDDEN.to_owned(),
             Some((name, value)) if sensitive(name) && !value.is_empty() => format!("{name}={HIDDEN}"),
             _ => segment.to_owned(),
@@ -142,6 +151,7 @@ mod tests {
             ("wss://h/?CANARY", "wss://h/?[hidden]"),
             ("wss://h/?CANARY==", "wss://h/?[hidden]"),
             ("wss://h/?CANARY1=x", "wss://h/?[hidden]"),
+            ("https://h/?k={page}CANARY", "https://h/?k=[hidden]"),
             ("wss://h/?k={CANARY}", "wss://h/?k=[hidden]"),
             ("wss://h/?channel=a;k=CANARY", "wss://h/?channel=[hidden]"),
             ("wss://h/?channel=private-CANARY", "wss://h/?channel=[hidden]"),
@@ -160,6 +170,7 @@ mod tests {
             "wss://h/stream?streams=btcusdt@trade/ethusdt@trade",
             "wss://${env:USER}:${file:/s/login:password}@h/?token=${oauth2:token}&${env:MORE}",
             "https://h/trades?symbol={channel}&fromId={from}&limit=1000",
+            "https://h/token/{symbol}?instId={symbol_upper}&from={from_ms}&ns={to_ms}000000&pageToken={page}",
         ] {
             assert_eq!(redacted_url(url), url);
         }

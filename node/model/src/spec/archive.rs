@@ -11,14 +11,16 @@ use super::{
 };
 use crate::{
     archive_keys as keys,
+    feed_url::public_url,
     message_match::{MessageMatch, Pointer},
     reply::ReplyTemplate,
     rule_keys::CURSOR_FIELD,
+    secret::Secret,
     spec_keys::{BACKFILL_LIST, BACKFILL_MESSAGE, BACKFILL_URL, DEDUP_MODE},
     symbol_keys::SYMBOLS,
 };
 
-const NUMBERS: [&str; 4] = ["{from}", "{to}", "{count}", CHANNEL];
+const NUMBERS: [&str; 5] = ["{from}", "{to}", "{to_exclusive}", "{count}", CHANNEL];
 const STARTS: [&str; 4] = ["{from_ms}", "{from_s}", "{from_iso}", CURSOR];
 const ENDS: [&str; 4] = ["{to_ms}", "{to_s}", "{to_iso}", TO_CURSOR];
 const IN_SECONDS: [&str; 2] = ["{from_s}", "{to_s}"];
@@ -33,6 +35,11 @@ const REQUEST_KEYS: RequestKeys = RequestKeys {
     headers: keys::BACKFILL_HEADERS,
     body: keys::BACKFILL_BODY,
 };
+
+/// Returns all placeholders of the requests for books and to the archive.
+pub(crate) fn request_placeholders() -> Vec<&'static str> {
+    [&NUMBERS[..], &STARTS, &ENDS, &SYMBOL_PLACEHOLDERS, &[PAGE]].concat()
+}
 
 /// A provider's archive of past messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,6 +79,9 @@ pub struct ArchiveSpec {
     /// Where a message has its time, unless that is the field of the record's timestamp.
     #[doc(hidden)]
     pub time: Option<Pointer>,
+    /// The request for the newest messages of a channel.
+    #[doc(hidden)]
+    pub latest: Option<RequestSpec>,
     allows_compaction: bool,
     time_unit_ms: u64,
 }
@@ -87,6 +97,7 @@ impl ArchiveSpec {
                 (false, false) => Addressing::Period,
             },
             has_end: self.has_end,
+            has_latest: self.latest.is_some(),
             is_per_symbol: self.is_per_symbol,
             paging: match &self.paging {
                 None => PageOrder::None,
@@ -144,6 +155,7 @@ impl From<&BackfillSpec> for ArchiveSpec {
             archived: None,
             success: None,
             time: None,
+            latest: None,
             allows_compaction: false,
             time_unit_ms: 1,
         }
@@ -172,7 +184,7 @@ impl ConfigReader<'_> {
             }
             return None;
         }
-        let placeholders = [&NUMBERS[..], &STARTS, &ENDS, &SYMBOL_PLACEHOLDERS, &[PAGE]].concat();
+        let placeholders = request_placeholders();
         self.check_placeholders(keys::BACKFILL_PAGE_FIRST, &placeholders);
         let request = self.request(&REQUEST_KEYS, &placeholders)?;
         let is_per_symbol = request.texts().any(names_a_symbol);
@@ -190,7 +202,7 @@ impl ConfigReader<'_> {
                 initial: None,
                 rewind: 0,
             }),
-            requests_per_minute: self.unsigned(keys::BACKFILL_RATE),
+            requests_per_minute: self.requests_per_minute(keys::BACKFILL_RATE),
             margin_ms: self.unsigned(keys::BACKFILL_MARGIN_MS),
             period_ms_max: Some(self.unsigned(keys::BACKFILL_PERIOD_MAX_MS)).filter(|ms| *ms > 0),
             age_ms_max: self.unsigned(keys::BACKFILL_AGE_MAX_MS),
@@ -199,6 +211,7 @@ impl ConfigReader<'_> {
             archived: self.message_match(keys::BACKFILL_MATCH),
             success: self.message_match(keys::BACKFILL_SUCCESS_MATCH),
             time: self.pointer(keys::BACKFILL_TIME_FIELD),
+            latest: self.latest_request(&request),
             allows_compaction: self.flag(keys::BACKFILL_COMPACTED),
             time_unit_ms: if IN_SECONDS.iter().any(|it| self.archive_request_uses(it)) { 1_000 } else { 1 },
             request,
@@ -210,6 +223,22 @@ impl ConfigReader<'_> {
             self.error(BACKFILL_URL, message, hint);
         }
         Some(spec)
+    }
+
+    /// Returns `request` with the URL for the newest messages, if there is one.
+    fn latest_request(&mut self, request: &RequestSpec) -> Option<RequestSpec> {
+        let key = keys::BACKFILL_LATEST_URL;
+        let url = self.text(key)?;
+        self.check_placeholders(key, &[CHANNEL]);
+        let latest = RequestSpec { public_url: public_url(&url), url: Secret::new(url), ..request.clone() };
+        if self.asks_archive_by_period() {
+            self.lacks(key, "a request by sequence number");
+        } else if latest.host() != request.host() {
+            // Its answers would say nothing about the archive, and it would get the archive's headers.
+            self.warn(key, format!("it is not used, because it is not on the host of {BACKFILL_URL}"));
+            return None;
+        }
+        Some(latest)
     }
 
     /// Returns the first reason why the request cannot be filled in, and what to do.

@@ -18,7 +18,7 @@ use crate::{
     message_match::{MessageMatch, Pointer},
     rule_keys::{CURSOR_FIELD, SNAPSHOT_INTERVAL_MS, SNAPSHOT_MATCH},
     spec_keys::{BACKFILL_URL, DEDUP_HOLDBACK_MS, DEDUP_MODE},
-    symbol_keys::SYMBOL_FIELD,
+    symbol_keys::{SYMBOL_FIELD, SYMBOL_KEY},
 };
 
 const RESPONSE: &str = "{response}";
@@ -44,7 +44,7 @@ pub struct BookSpec {
     number: Pointer,
     symbol: Pointer,
     update_match: Option<MessageMatch>,
-    update_last: Pointer,
+    pub(super) update_last: Pointer,
     /// Where an update has its first number, or the one before it, and what to add to get the first.
     update_start: Option<(Pointer, u64)>,
 }
@@ -68,6 +68,12 @@ impl BookSpec {
         };
         let (before, after) = self.template.split_once(RESPONSE).unwrap_or_default();
         [&with_symbol(before, symbol, in_string), response, &with_symbol(after, symbol, in_string)].concat()
+    }
+
+    /// Returns where a result of [`Self::message`] has the symbol, if the template has it as a whole value.
+    pub(super) fn symbol_of_book(&self) -> Option<Pointer> {
+        let example = serde_json::from_str(&self.message("\0", "null")).ok()?;
+        Pointer::parse(&path_to(&Value::from("\0"), &example)?).ok()
     }
 
     /// Returns the number of the book in a result of [`Self::message`], or `None` for any other message.
@@ -136,11 +142,15 @@ impl ConfigReader<'_> {
         let first = self.pointer(keys::UPDATE_FIRST_FIELD).map(|pointer| (pointer, 0));
         let previous = self.pointer(keys::UPDATE_PREVIOUS_FIELD).map(|pointer| (pointer, 1));
         let (template, place) = self.book_template()?;
+        if self.has_value(SYMBOL_KEY, "true") && !super::names_a_symbol(&template) {
+            let why = format!("With {SYMBOL_KEY}, a book needs its symbol to reach the partition of its updates");
+            self.invalid(keys::SNAPSHOT_MESSAGE, &template, &why, "write {symbol} in it");
+        }
         if request.as_ref().is_some_and(|it| !it.texts().any(super::names_a_symbol)) && symbols.names.len() > 1 {
             self.error(keys::SNAPSHOT_URL, "The request is the same for every symbol", "write {symbol} in it");
         }
         Some(BookSpec {
-            requests_per_minute: self.unsigned(keys::SNAPSHOT_RATE),
+            requests_per_minute: self.requests_per_minute(keys::SNAPSHOT_RATE),
             interval_ms: self.unsigned(SNAPSHOT_INTERVAL_MS),
             update_match: self.message_match(keys::UPDATE_MATCH),
             request: request?,

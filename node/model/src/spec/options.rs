@@ -1,8 +1,8 @@
 //! The settings of a feed that [`FeedSpec`](super::FeedSpec) does not hold. That struct is released with public fields, so
 //! a new field would break the programs that construct it.
 
-use super::{ArchiveSpec, BookSpec, ConfigReader, ConnectionRules, SymbolRules};
-use crate::connector::Config;
+use super::{ArchiveSpec, BookSpec, ConfigReader, ConnectionRules, RequestWeights, SymbolRules};
+use crate::{connector::Config, message_match::Pointer};
 
 /// Further settings of a feed. The default has none.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -12,12 +12,23 @@ pub struct FeedOptions {
     pub connection: ConnectionRules,
     pub archive: Option<ArchiveSpec>,
     pub books: Option<BookSpec>,
+    #[doc(hidden)]
+    pub weights: RequestWeights,
 }
 
 impl FeedOptions {
     /// Reads the options from a valid configuration.
     pub fn of(config: &Config) -> Self {
         ConfigReader::new(config).feed_options()
+    }
+
+    /// Returns where the feed's messages, and then the fetched books, have their symbol.
+    #[doc(hidden)]
+    pub fn symbol_fields(&self) -> Vec<Pointer> {
+        let of_books = self.books.as_ref().and_then(BookSpec::symbol_of_book);
+        let mut fields: Vec<Pointer> = self.symbols.field.clone().into_iter().chain(of_books).collect();
+        fields.dedup();
+        fields
     }
 
     /// Returns whether two subscriptions, one under each configuration, still recognise each other's messages.
@@ -38,6 +49,7 @@ impl ConfigReader<'_> {
             connection: self.connection_rules(),
             archive: self.archive(&symbols),
             books: self.books(&symbols),
+            weights: self.request_weights(),
             symbols,
         }
     }

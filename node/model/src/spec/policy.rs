@@ -4,7 +4,11 @@
 use std::time::Duration;
 
 use super::{ConfigReader, RecordSpec, TopicSpec};
-use crate::{connector::Config, spec_keys as keys};
+use crate::{
+    connector::Config,
+    spec_keys as keys,
+    symbol_keys::{SYMBOL_FIELD, SYMBOL_KEY},
+};
 
 /// Where records without a key go: `twinfeed.partition`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +43,8 @@ pub struct RecordPolicy {
     pub stops_at_oversize: bool,
     /// After this time without a record, a notice in the gap topic says how far the stream is complete.
     pub heartbeat_interval: Option<Duration>,
+    #[doc(hidden)]
+    pub keys_by_symbol: bool,
 }
 
 impl RecordPolicy {
@@ -46,6 +52,7 @@ impl RecordPolicy {
     pub fn of(config: &Config) -> Self {
         let value = |key| config.get(key).map(|value| value.trim());
         Self {
+            keys_by_symbol: value(SYMBOL_KEY).is_some_and(|value| value.eq_ignore_ascii_case("true")),
             partition: value(keys::PARTITION).and_then(PartitionChoice::parse),
             stops_at_oversize: value(keys::ERRORS_TOLERANCE).is_some_and(|value| value.eq_ignore_ascii_case("none")),
             heartbeat_interval: value(keys::GAP_HEARTBEAT_MS).and_then(|ms| ms.parse().ok()).map(Duration::from_millis),
@@ -70,11 +77,27 @@ impl ConfigReader<'_> {
         }
     }
 
+    /// Returns whether the records have keys, from transforms or as their symbols.
+    pub(super) fn has_keys(&self, records: &RecordSpec) -> bool {
+        records.has_keys() || RecordPolicy::of(self.config).keys_by_symbol
+    }
+
+    fn check_symbol_key(&mut self, records: &RecordSpec) {
+        if !self.flag(SYMBOL_KEY) {
+            return;
+        }
+        self.needs(SYMBOL_FIELD, &[SYMBOL_KEY]);
+        if records.has_keys() {
+            self.invalid(SYMBOL_KEY, "true", "A transform sets the key too", "remove the transform, or this key");
+        }
+    }
+
     /// Checks `twinfeed.partition`, and warns if it is missing for a topic that is created with several partitions.
     pub(super) fn check_partition(&mut self, topic: &TopicSpec, records: &RecordSpec) {
+        self.check_symbol_key(records);
         let created = topic.settings(&topic.name).1.partitions.filter(|_| topic.create);
         let Some(text) = self.text(keys::PARTITION) else {
-            if let Some(count) = created.filter(|count| *count > 1 && !records.has_keys()) {
+            if let Some(count) = created.filter(|count| *count > 1 && !self.has_keys(records)) {
                 let text = format!(
                     "the topic is created with {count} partitions, but records without a key all go to partition 0; set it \
                      to a partition, stream or spread"

@@ -267,7 +267,7 @@ impl ConfigReader<'_> {
             let Some(policy) = policy.filter(|policy| policy.contains("compact")) else { continue };
             let key = format!("{}{group}.cleanup.policy", keys::TOPIC_CREATION_PREFIX);
             let why = "a compacted topic rejects records without a key";
-            if !records.has_keys() {
+            if !self.has_keys(records) {
                 self.invalid(&key, policy, why, "use delete, or set a key with a transform such as ValueToKey");
             } else if keyless.contains(&group) {
                 self.invalid(&key, policy, why, "put the dead letter and gap topics in a group of their own");

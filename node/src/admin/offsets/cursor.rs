@@ -118,7 +118,9 @@ async fn read_last_cursor(
     spec: &ConnectorSpec,
 ) -> Result<Option<String>, kafka::Error> {
     let mut target = Target {
-        by_key: spec.records.has_keys() || RecordPolicy::of(&connector.config).other_partitions().is_some(),
+        by_key: spec.records.has_keys()
+            || RecordPolicy::of(&connector.config).keys_by_symbol
+            || RecordPolicy::of(&connector.config).other_partitions().is_some(),
         others: spec.records.other_topics.clone().into(),
         ..Target::new(&spec.topic.name, stream_id(&options.cluster, &connector.name, connector.created))
     };

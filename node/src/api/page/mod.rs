@@ -10,8 +10,6 @@ mod responses;
 mod streams;
 mod takeovers;
 
-use std::time::Duration;
-
 use axum::{
     Json,
     body::Body,
@@ -26,18 +24,19 @@ use serde_json::json;
 use tokio::time::Instant;
 use twinfeed_cluster::health::{ClusterSnapshot, Condition};
 use twinfeed_model::redaction::redacted_config;
+use twinfeed_recipes::RECIPES;
 use twinfeed_wire::ConnectionPeer;
 
 use self::{
-    coverage::TimelinePeriod,
     responses::{Event, PageHeader, Stream},
     streams::StreamsQuery,
 };
 use super::{
     browser::{self, denial_status},
     guard::{CallOutcome, Guard},
+    providers::fill_at_owner,
 };
-use crate::admin::{Admin, Caller, CoverageWindow, Error, EventQuery, MOVE_WAIT, find_connector};
+use crate::admin::{Admin, Caller, Error, EventQuery, MOVE_WAIT, find_connector};
 
 /// The page's path prefix. It collides with no path of the Kafka Connect API.
 const ROOT: &str = "/ui";
@@ -75,6 +74,8 @@ enum PageResource {
     Status,
     Stream(String),
     Coverage(String),
+    Backfill(String),
+    Recipes,
     Events,
     Records(String),
     DeadLetters(String),
@@ -91,6 +92,8 @@ impl PageResource {
         Some(match parts.iter().map(AsRef::as_ref).collect::<Vec<&str>>().as_slice() {
             ["status"] => Self::Status,
             ["events"] => Self::Events,
+            ["recipes"] => Self::Recipes,
+            ["streams", name, "backfill"] => Self::Backfill((*name).to_owned()),
             ["streams", name] => Self::Stream((*name).to_owned()),
             ["streams", name, "coverage"] => Self::Coverage((*name).to_owned()),
             ["streams", name, "records"] => Self::Records((*name).to_owned()),
@@ -111,6 +114,8 @@ impl PageResource {
             Self::Stream(_) => "/twinfeed.admin.v1.ConnectorService/GetConnector",
             Self::Coverage(_) => "/twinfeed.admin.v1.HistoryService/ExamineCoverage",
             Self::Records(_) | Self::DeadLetters(_) => "/twinfeed.admin.v1.ConnectorService/TapConnector",
+            Self::Backfill(_) => "/twinfeed.admin.v1.CoverageService/BackfillConnector",
+            Self::Recipes => "/twinfeed.admin.v1.ClusterService/ListPlugins",
             Self::Config(_) => "/twinfeed.admin.v1.ConnectorService/UpdateConnector",
             Self::Failover(_) => "/twinfeed.admin.v1.ConnectorService/FailoverConnector",
             Self::Drain(_) => "/twinfeed.admin.v1.ClusterService/DrainNode",
@@ -122,11 +127,12 @@ impl PageResource {
         match self {
             Self::Status
             | Self::Events
+            | Self::Recipes
             | Self::Stream(_)
             | Self::Coverage(_)
             | Self::Records(_)
             | Self::DeadLetters(_) => Method::GET,
-            Self::Config(_) | Self::Failover(_) | Self::Drain(_) | Self::Undrain(_) => Method::POST,
+            Self::Backfill(_) | Self::Config(_) | Self::Failover(_) | Self::Drain(_) | Self::Undrain(_) => Method::POST,
         }
     }
 }
@@ -193,12 +199,13 @@ impl StatusPage {
                 ok(&json!({"head": self.head(&snapshot, caller), "stream": stream, "config": config}))
             }
             PageResource::Coverage(name) => {
-                let CoverageQuery { seconds } = query(request)?;
-                let window = CoverageWindow::Last(seconds.map(Duration::from_secs));
-                let (_, coverage) = self.admin.coverage(caller, &name, window, deadline).await?;
-                let periods: Vec<_> = coverage.rows.into_iter().map(TimelinePeriod::of).collect();
-                ok(&json!({"periods": periods, "checkpoint_problem": coverage.checkpoint_problem}))
+                ok(&coverage::read(&self.admin, caller, &name, query(request)?, deadline).await?)
             }
+            PageResource::Backfill(name) => {
+                let FillQuery { from_ms, to_ms } = query(request)?;
+                ok(&json!({"written": fill_at_owner(&self.admin, caller, &name, (from_ms, to_ms)).await?}))
+            }
+            PageResource::Recipes => ok(&json!({"recipes": Vec::from_iter(RECIPES.iter().map(responses::recipe))})),
             PageResource::Events => {
                 let EventsQuery { connector, search } = query(request)?;
                 let wanted = EventQuery { last: EVENTS_READ, follow: false, connector, audit: false };
@@ -245,10 +252,11 @@ struct EventsQuery {
     search: String,
 }
 
-/// The length of the requested timeline, which ends now.
+/// The period to fill from the archive.
 #[derive(Debug, serde::Deserialize)]
-struct CoverageQuery {
-    seconds: Option<u64>,
+struct FillQuery {
+    from_ms: u64,
+    to_ms: u64,
 }
 
 /// Serves a file without authentication: files hold no cluster data, and the login form must load without a token.
@@ -313,7 +321,16 @@ mod tests {
 
     #[test]
     fn every_endpoint_maps_to_an_admin_method_and_only_posts_make_changes() {
-        for path in ["status", "events", "streams/a", "streams/a/failover", "nodes/n1/drain", "nodes/n1/undrain"] {
+        for path in [
+            "status",
+            "events",
+            "recipes",
+            "streams/a",
+            "streams/a/backfill",
+            "streams/a/failover",
+            "nodes/n1/drain",
+            "nodes/n1/undrain",
+        ] {
             let resource = PageResource::find(path).expect("a resource");
             let asked = method(resource.admin_method()).expect("in the table");
             assert_eq!(asked.changes, resource.method() == Method::POST, "{path} does {asked:?}");

@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use serde_json::{Value, json};
 use twinfeed_cluster::{
     access::Principal,
     health::{self, ClusterSnapshot, Condition, NodeState, TaskCondition, TaskTotals},
 };
 use twinfeed_model::{classes::connector_class, connector::Redundancy, report::WriterReport};
+use twinfeed_recipes::Recipe;
 use twinfeed_runtime::clock::wall_ms;
 
 /// The header of every page: the responding node, its cluster and the caller.
@@ -71,6 +73,7 @@ pub(super) struct Stream {
     is_waiting: bool,
     message: String,
     note: String,
+    open_gaps: u64,
     /// Notes on open gaps, fills, checkpoints and clocks.
     history: Vec<String>,
     topic: String,
@@ -235,6 +238,7 @@ impl Stream {
             is_waiting: condition.is_waiting(),
             message: condition.message(),
             note: condition.note(),
+            open_gaps: report.tally.history().open_gaps,
             history: condition.history_notes(),
             topic: condition.topic(),
             owner,
@@ -278,4 +282,10 @@ impl<'a> Event<'a> {
         let twinfeed_model::event::Event { at_ms, kind, node, connector, message, attributes, .. } = event;
         Self { at_ms: *at_ms, kind, node, connector, message, attributes }
     }
+}
+
+/// A market has no `config`, because only `wsctl` can expand it.
+pub(super) fn recipe(recipe: &Recipe) -> Value {
+    let definition: Value = serde_json::from_str(recipe.text).ok().filter(|_| !recipe.is_market()).unwrap_or_default();
+    json!({"name": recipe.name, "description": recipe.description, "config": definition["config"]})
 }

@@ -1,17 +1,22 @@
 //! One page of the stream list. Searching and sorting happen on the node, because ten thousand streams are too many to
 //! send to a browser every second, or to display. Pure.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, collections::BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use twinfeed_cluster::{
     access::Principal,
     health::{ClusterSnapshot, Condition, ConnectorState, cluster_problems},
 };
+use twinfeed_model::symbol_keys::SYMBOLS;
+use twinfeed_writer::report::HistoryStatus;
 
 use super::responses::{PageHeader, Stream};
 
 const PAGE_ROWS: usize = 50;
+const GAP_ROWS: usize = 5;
+/// The severity of a stream that runs without a problem.
+const SOUND: u8 = 5;
 
 /// The requested filter, order and page.
 #[derive(Debug, Default, Deserialize)]
@@ -28,6 +33,10 @@ pub(super) struct StreamsQuery {
     /// Whether file and database connectors are listed in `tasks` instead of `streams`.
     tasks_apart: bool,
     task_page: usize,
+    /// Whether the connectors of markets are summed up in `markets`, unless there is a search or a filter.
+    markets_apart: bool,
+    /// The market whose connectors are listed too.
+    market: String,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -70,6 +79,50 @@ pub(super) struct Overview {
     page: usize,
     pages: usize,
     tasks: Page,
+    markets: Vec<Market>,
+    /// The streams with the oldest open gaps.
+    gaps: Vec<OpenGaps>,
+}
+
+#[derive(Debug, Serialize)]
+struct OpenGaps {
+    name: String,
+    count: u64,
+    oldest_ms: u64,
+    is_filling: bool,
+}
+
+/// The connectors of a market, as one row.
+#[derive(Debug, Serialize)]
+struct Market {
+    name: String,
+    symbols: usize,
+    missing_books: u64,
+    totals: Totals,
+    worst: Stream,
+    /// The number of connectors that have the state of the worst one.
+    alike: usize,
+    members: Vec<Stream>,
+}
+
+impl Market {
+    /// Removes the connectors of the first market among `streams`, and sums them up.
+    fn take(streams: &mut Vec<StreamRow<'_>>, expanded: &str) -> Option<Self> {
+        let name = streams.iter().find_map(|row| row.condition.connector.market())?.to_owned();
+        let rows: Vec<_> = streams.extract_if(.., |row| row.condition.connector.market() == Some(&name)).collect();
+        // A paused connector sorts after the running ones, but a market that has one is not whole.
+        let worst = rows.iter().min_by_key(|row| (row.severity() == SOUND, row.severity()))?;
+        let lists = rows.iter().filter_map(|row| row.condition.connector.config.get(SYMBOLS));
+        Some(Self {
+            symbols: lists.flat_map(|list| list.split(',')).collect::<BTreeSet<_>>().len(),
+            missing_books: rows.iter().filter_map(StreamRow::history).map(|history| history.books.missing).sum(),
+            totals: totals(&rows),
+            worst: Stream::of(&worst.condition),
+            alike: rows.iter().filter(|row| row.condition.state == worst.condition.state).count(),
+            members: if name == expanded { Page::of(&rows, 0).rows } else { Vec::new() },
+            name,
+        })
+    }
 }
 
 /// One page of a list.
@@ -97,6 +150,7 @@ struct Totals {
     /// Those of them that are file or database connectors.
     tasks: usize,
     troubled: usize,
+    open_gaps: u64,
     rate: f64,
     waiting: u64,
 }
@@ -109,6 +163,20 @@ struct StreamRow<'a> {
 }
 
 impl StreamRow<'_> {
+    fn history(&self) -> Option<&HistoryStatus> {
+        Some(self.condition.owner()?.tally.history())
+    }
+
+    fn open_gaps(&self) -> Option<OpenGaps> {
+        let history = self.history()?;
+        Some(OpenGaps {
+            oldest_ms: history.oldest_gap_ms?,
+            name: self.condition.connector.name.clone(),
+            count: history.open_gaps,
+            is_filling: history.fill.as_ref().is_some_and(|fill| !fill.is_stuck),
+        })
+    }
+
     fn severity(&self) -> u8 {
         match self.condition.state {
             ConnectorState::Failed => 0,
@@ -116,7 +184,7 @@ impl StreamRow<'_> {
             ConnectorState::Starting => 2,
             ConnectorState::Running if self.condition.at_risk => 3,
             ConnectorState::Running if self.is_troubled => 4,
-            ConnectorState::Running => 5,
+            ConnectorState::Running => SOUND,
             ConnectorState::Paused => 6,
             ConnectorState::Stopped => 7,
         }
@@ -176,21 +244,28 @@ impl StreamRow<'_> {
 impl Overview {
     pub(super) fn of(snapshot: &ClusterSnapshot, head: PageHeader, caller: &Principal, query: &StreamsQuery) -> Self {
         let reached = Condition::all(snapshot).filter(|condition| caller.can_access(&condition.connector.name));
+        let is_troubled = |it: &Condition<'_>| !it.message().is_empty() || it.feed_warning().is_some();
         // Connectors come in name order, which the stable sort keeps for ties.
         let mut streams: Vec<StreamRow<'_>> =
-            reached.map(|condition| StreamRow { is_troubled: !condition.message().is_empty(), condition }).collect();
+            reached.map(|condition| StreamRow { is_troubled: is_troubled(&condition), condition }).collect();
         let totals = totals(&streams);
+        let mut gaps: Vec<OpenGaps> = streams.iter().filter_map(StreamRow::open_gaps).collect();
+        gaps.sort_by_key(|it| it.oldest_ms);
+        gaps.truncate(GAP_ROWS);
         let search = query.search.trim().to_lowercase();
         streams.retain(|stream| stream.matches(snapshot, query, &search));
         streams.sort_by(|a, b| a.order(b, query.sort));
         if query.reverse {
             streams.reverse();
         }
+        let markets_max =
+            if query.markets_apart && search.is_empty() && query.show == Show::All { PAGE_ROWS } else { 0 };
+        let markets = std::iter::from_fn(|| Market::take(&mut streams, &query.market)).take(markets_max).collect();
         let (tasks, streams): (Vec<_>, Vec<_>) =
             streams.into_iter().partition(|row| query.tasks_apart && !row.condition.tasks.is_empty());
         let Page { rows: streams, found, page, pages } = Page::of(&streams, query.page);
         let tasks = Page::of(&tasks, query.task_page);
-        Self { head, problems: cluster_problems(snapshot), totals, streams, found, page, pages, tasks }
+        Self { head, problems: cluster_problems(snapshot), totals, streams, found, page, pages, tasks, markets, gaps }
     }
 }
 
@@ -199,6 +274,7 @@ fn totals(streams: &[StreamRow<'_>]) -> Totals {
     for stream in streams {
         totals.tasks += usize::from(!stream.condition.tasks.is_empty());
         totals.troubled += usize::from(stream.is_troubled);
+        totals.open_gaps += stream.history().map_or(0, |history| history.open_gaps);
         totals.rate += stream.condition.throughput().1;
         totals.waiting += stream.condition.owner().map_or(0, |owner| owner.unacked_records);
     }

@@ -17,12 +17,21 @@ use crate::{
 };
 
 impl WriterActor {
+    pub(super) fn await_book_turn(&mut self, stream: StreamId, is_urgent: bool) {
+        let Some(setup) = self.stream_table.setup(stream) else { return };
+        let Some(spec) = setup.feed_options.books.clone() else { return };
+        let provider = setup.provider();
+        self.requests.start(stream, RequestKind::BookTurn, async move {
+            WriterInput::BookTurn { stream, result: provider.book_turn(&spec, is_urgent).await }
+        });
+    }
+
     pub(super) fn fetch_book(&mut self, stream: StreamId, hold: u64, symbol: String) {
         let Some(setup) = self.stream_table.setup(stream) else { return };
         let Some(spec) = setup.feed_options.books.clone() else { return };
-        let feed = setup.feed.clone();
+        let provider = setup.provider();
         self.requests.start(stream, RequestKind::Book, async move {
-            let result = twinfeed_websocket::fetch_book(&feed, &spec, &symbol).await.map_err(FetchError::from);
+            let result = provider.book(&spec, &symbol).await;
             WriterInput::BookFetched { stream, hold, result }
         });
     }
@@ -31,13 +40,13 @@ impl WriterActor {
     pub(super) fn ask_archive(&mut self, stream: StreamId, ticket: u64, request: ArchiveRequest, after: Duration) {
         let Some(setup) = self.stream_table.setup(stream) else { return };
         let Some(spec) = rules::archive_spec(&setup.feed, &setup.feed_options) else { return };
-        let feed = setup.feed.clone();
+        let provider = setup.provider();
         let name = format!("backfill of {}", setup.settings.connector);
         let (mut sender, answer) = oneshot::channel();
         self.options.spawner.spawn(JobKind::FeedSession, name, move |_| async move {
             let page = async {
                 tokio::time::sleep(after).await;
-                twinfeed_websocket::fetch_page(&feed, &spec, &request).await
+                provider.page(&spec, &request).await
             };
             tokio::select! {
                 () = sender.closed() => {}

@@ -45,7 +45,7 @@ pub struct Args {
     properties: Vec<(String, String)>,
 }
 
-fn property(text: &str) -> Result<(String, String), &'static str> {
+pub(crate) fn property(text: &str) -> Result<(String, String), &'static str> {
     text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())).ok_or("expected KEY=VALUE")
 }
 

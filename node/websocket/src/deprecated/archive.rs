@@ -52,7 +52,7 @@ impl ArchiveQuery {
     fn parts(&self, period_ms_max: Option<u64>) -> impl Iterator<Item = ArchiveRequest> {
         let (from_ms, to_ms) = match &self.0.range {
             ArchiveRange::Window(window) => (window.from_ms, window.to_ms),
-            ArchiveRange::Numbers(..) => (0, 0),
+            ArchiveRange::Numbers(..) | ArchiveRange::Latest => (0, 0),
         };
         let end_of = move |start_ms: u64| start_ms.saturating_add(period_ms_max.unwrap_or(u64::MAX)).min(to_ms);
         let starts = std::iter::successors(Some(from_ms), move |start_ms| {
@@ -134,7 +134,7 @@ impl Archive {
 
     fn too_large(&self) -> RequestError {
         let reason = format!("the messages have more than {} bytes; raise {BACKFILL_BYTES_MAX}", self.spec.bytes_max);
-        RequestError { reason, concerns_all: true, retry_after: Some(TOO_LARGE_RETRY) }
+        RequestError { reason, concerns_all: true, retry_after: Some(TOO_LARGE_RETRY), status: None }
     }
 
     async fn request(&self, request: &ArchiveRequest, attempts: u32) -> Result<ArchivePage, RequestError> {
@@ -146,7 +146,7 @@ impl Archive {
             while let Some(at) = self.take_turn(interval) {
                 sleep_until(at).await;
             }
-            let error = match request_page(&self.feed, &self.spec, request).await {
+            let error = match request_page(&self.feed, &Default::default(), &self.spec, request).await {
                 Err(error) if error.concerns_all => error,
                 result => return result,
             };

@@ -13,6 +13,7 @@ mod framing;
 mod hostile;
 mod keep_alive;
 mod kit;
+mod limits;
 mod logins;
 mod messages;
 mod pages;

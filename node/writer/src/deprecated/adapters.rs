@@ -118,7 +118,8 @@ impl Writer {
                 return None;
             }
             // The released settings ask for none of these.
-            WriterOutput::FetchBook { .. }
+            WriterOutput::AwaitBookTurn { .. }
+            | WriterOutput::FetchBook { .. }
             | WriterOutput::Scan { .. }
             | WriterOutput::FillEnded { .. }
             | WriterOutput::Record { .. }

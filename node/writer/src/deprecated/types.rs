@@ -386,6 +386,7 @@ impl From<StreamSettings> for StreamConfig {
             archive: backfills.then(|| Arc::new(ArchiveRules { fills_only_holes: true, ..ArchiveRules::by_numbers() })),
             books: None,
             refresh: None,
+            description: None,
         }
     }
 }

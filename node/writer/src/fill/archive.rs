@@ -13,6 +13,8 @@ pub struct ArchiveRules {
     pub addressing: Addressing,
     /// A request names where its answer ends.
     pub has_end: bool,
+    /// It can be asked for the newest messages of a channel.
+    pub has_latest: bool,
     pub is_per_symbol: bool,
     pub paging: PageOrder,
     /// The unit of the times in a request.
@@ -56,6 +58,7 @@ impl ArchiveRules {
         Self {
             addressing: Addressing::Numbers,
             has_end: false,
+            has_latest: false,
             is_per_symbol: false,
             paging: PageOrder::None,
             time_unit_ms: 1,
@@ -86,6 +89,8 @@ pub struct ArchiveRequest {
 pub enum ArchiveRange {
     /// The first and the last sequence number.
     Numbers(u64, u64),
+    /// The newest messages of a channel.
+    Latest,
     Window(Window),
 }
 

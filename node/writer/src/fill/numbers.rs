@@ -8,7 +8,7 @@ use std::ops::Range;
 use twinfeed_dedup::FrameKind;
 
 use super::{
-    ArchivePage, ArchiveRules,
+    ArchivePage, ArchiveRange, ArchiveRules,
     classifier::{Classifier, plain},
     windows::{Answer, Item},
 };
@@ -112,11 +112,12 @@ impl NumberFetch {
         self.stage = Stage::Done;
     }
 
-    /// Returns the first and the last number of the next request, or `None` at the end.
-    pub(super) fn next(&mut self) -> Option<(u64, u64)> {
+    /// Returns the next request, or `None` at the end.
+    pub(super) fn next(&mut self, rules: &ArchiveRules) -> Option<ArchiveRange> {
         let from = |first: u64| first..first.saturating_add(NUMBERS_PER_REQUEST);
         self.asked = match self.stage {
             Stage::Done => return None,
+            Stage::Probing { older: None, .. } if rules.has_latest => return Some(ArchiveRange::Latest),
             Stage::Probing { older: None, .. } => from(0),
             Stage::Probing { older: Some(older), beyond: None } => {
                 from(older.saturating_mul(4).max(older.saturating_add(1)))
@@ -125,7 +126,7 @@ impl NumberFetch {
             Stage::Descending(lowest) => lowest.saturating_sub(NUMBERS_PER_REQUEST - 1)..lowest.saturating_add(1),
             Stage::Ascending(start) => self.next_missing(start)?,
         };
-        Some((self.asked.start, self.asked.end - 1))
+        Some(ArchiveRange::Numbers(self.asked.start, self.asked.end - 1))
     }
 
     fn next_missing(&self, start: u64) -> Option<Range<u64>> {
@@ -172,6 +173,7 @@ impl NumberFetch {
         let older = messages.iter().rfind(|message| message.at_ms.is_some_and(|at_ms| at_ms < self.plan.from_ms));
         let older = older.map(|message| message.numbers.end - 1);
         match self.stage {
+            Stage::Probing { older: None, .. } if rules.has_latest => self.took_latest(&messages, older),
             Stage::Probing { older: known, beyond } => self.probed(messages, older, (known, beyond)),
             Stage::Descending(lowest) => self.descended(messages, older, lowest),
             Stage::Ascending(start) => self.ascended(messages, start),
@@ -182,6 +184,18 @@ impl NumberFetch {
             self.fetched = Intervals::default();
             self.fail(NEEDS_TIMES.to_owned());
         }
+    }
+
+    /// Continues from the channel's newest messages, of which `older` is the last before the gap.
+    fn took_latest(&mut self, messages: &[Numbered], older: Option<u64>) {
+        let highest = self.end().or(messages.last().map(|message| message.numbers.end - 1));
+        self.stage = match highest.filter(|highest| Some(*highest) != older) {
+            Some(highest) => Stage::Descending(highest),
+            None => {
+                self.is_open = [older.is_none(), true];
+                Stage::Done
+            }
+        };
     }
 
     fn probed(&mut self, messages: Vec<Numbered>, older: Option<u64>, (known, beyond): (Option<u64>, Option<u64>)) {
@@ -219,7 +233,8 @@ impl NumberFetch {
         self.must_have = Some(lowest);
         self.stage = match older {
             Some(older) => Stage::Ascending(older.saturating_add(1)),
-            None if first > self.asked.start || first <= 1 => {
+            // An answer that begins late may have reached a limit, so only one without progress ends the search.
+            None if first == lowest || first <= 1 => {
                 self.is_open[0] = first > 1;
                 Stage::Ascending(first)
             }
@@ -288,4 +303,48 @@ struct Numbered {
     /// Its own time, if that is needed and known.
     at_ms: Option<u64>,
     item: Item,
+}
+
+#[cfg(test)]
+mod tests {
+    use twinfeed_dedup::{MessageIdentity, Predecessor, SequenceFields};
+
+    use super::*;
+    use crate::{
+        StreamConfig,
+        fill::{ArchiveItem, planning::tests::config},
+        reader::Reader,
+    };
+
+    const NEWEST: u64 = 80_000_000;
+
+    /// Fetches a channel without a record from an archive that returns the newest 100 messages of a range. A message's
+    /// time is its number. Returns the fetched numbers, and how many requests they took.
+    fn fetched_since(from_ms: u64) -> (Vec<(u64, u64)>, usize) {
+        let time = Reader::new(|message| serde_json::from_slice::<serde_json::Value>(message).ok()?["n"].as_u64());
+        let rules = ArchiveRules { has_latest: true, time: Some(time), ..ArchiveRules::by_numbers() };
+        let identity = MessageIdentity::Numbered(SequenceFields::new("/n", Predecessor::Nothing, &[]).unwrap().into());
+        let mut classifier = Classifier::new(&StreamConfig { identity, ..config() }, &rules);
+        let mut fetch = NumberFetch::new(ChannelPlan { from_ms, ..ChannelPlan::default() });
+        let mut requests = 0;
+        while let Some(range) = fetch.next(&rules) {
+            let last = if let ArchiveRange::Numbers(_, to) = range { to.min(NEWEST) } else { NEWEST };
+            let item = |n| ArchiveItem { digest: n, message: Some(format!(r#"{{"n":{n}}}"#).into()), page_value: None };
+            let items = (0..=last).rev().take(100).map(item).collect();
+            fetch.take(ArchivePage { items, ..ArchivePage::default() }, &rules, &mut classifier);
+            requests += 1;
+        }
+        assert_eq!((fetch.problem, fetch.is_open), (None, [false, true]));
+        (fetch.fetched.iter().map(|range| (range.start, range.end - 1)).collect(), requests)
+    }
+
+    #[test]
+    fn a_quiet_channel_without_a_record_takes_one_request() {
+        assert_eq!(fetched_since(NEWEST + 1), (Vec::new(), 1));
+    }
+
+    #[test]
+    fn a_short_answer_is_not_taken_for_the_start_of_the_archive() {
+        assert_eq!(fetched_since(NEWEST - 250).0, [(NEWEST - 250, NEWEST)]);
+    }
 }

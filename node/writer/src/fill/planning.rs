@@ -217,6 +217,7 @@ pub(super) mod tests {
             archive: None,
             books: None,
             refresh: None,
+            description: None,
         }
     }
 

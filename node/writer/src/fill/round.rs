@@ -158,7 +158,7 @@ impl Filler {
                 let position = self.tracker.latest.symbols.get(&symbol).and_then(|it| it.kinds.first());
                 let after = position.and_then(|position| super::job::first_after(position, round.job.bounds));
                 fetch.set_after(after.as_ref().map(|(anchor, _)| anchor));
-                fetch.next().map(|(from, to)| (ArchiveRange::Numbers(from, to), None))
+                fetch.next(&self.rules).map(|range| (range, None))
             }
             Fetch::Witness(number) => Some((ArchiveRange::Numbers(*number, *number), None)),
         };

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use twinfeed_dedup::{Confirmation, Mark};
 
-use crate::{completeness::ReportedGap, history::Symbol};
+use crate::{completeness::ReportedGap, history::Symbol, snapshots::books::ValidBooks};
 
 /// All that is known about the standby's subscription, after the frames that were sent before this message. The first
 /// message of a session is empty, and says only that this standby supplies marks.
@@ -60,6 +60,14 @@ pub(crate) struct OwnerLedger {
     /// The end of the last gap, or the start of the owner's present checkpoint, by its clock and Kafka's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unbroken_since_ms: Option<u64>,
+    /// The valid order books. The list is left out if the last message of this session had the same revision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) books: Option<ValidBooks>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) books_revision: Option<u64>,
+    /// The owner places books among the standby's frames, so it needs their payloads at once.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) wants_payloads: bool,
 }
 
 pub(crate) fn encode(message: &impl Serialize) -> Bytes {

@@ -16,7 +16,7 @@ use std::{
 
 use twinfeed_dedup::{Fingerprint, Frame, MessageIdentity, SequenceFields, SequenceRange};
 
-use crate::{io::Now, settings::SequenceWaits, stream::payload::Payload};
+use crate::{io::Now, reader::Reader, settings::SequenceWaits, stream::payload::Payload};
 
 use channel::{SequenceChannel, SequenceStep};
 use holes::{Hole, SequenceHoles};
@@ -43,6 +43,8 @@ pub(crate) struct SequenceOrder {
     ready: VecDeque<Frame<Payload>>,
     holes: SequenceHoles,
     unnumbered: UnnumberedWatch,
+    /// If set, only these messages need a number. Trades may be rare among the updates of books.
+    is_archived: Option<Reader<bool>>,
     /// When a standby last reviewed its holes.
     reviewed_ms: u64,
 }
@@ -69,18 +71,22 @@ impl SequenceOrder {
             ready: VecDeque::new(),
             holes: SequenceHoles::default(),
             unnumbered: UnnumberedWatch::default(),
+            is_archived: None,
             reviewed_ms: 0,
         })
     }
 
-    pub(crate) fn configure(&mut self, settings: SequenceWaits) {
-        self.settings = settings;
+    pub(crate) fn configure(&mut self, settings: &crate::StreamConfig) {
+        self.settings = settings.order;
+        self.is_archived = settings.archive.as_ref().and_then(|archive| archive.is_archived.clone());
     }
 
     /// Adds the next frame of this node's subscription. [`SequenceOrder::next`] returns it when it is due.
     pub(crate) fn push(&mut self, frame: Frame<Payload>, now_ms: u64) {
         let Some(range) = self.numbered.range(&frame.payload.bytes) else {
-            self.unnumbered.unnumbered(&frame.payload.bytes, self.numbered.number(), now_ms);
+            if self.is_archived.as_ref().is_none_or(|is_archived| is_archived.read(&frame.payload.bytes)) {
+                self.unnumbered.unnumbered(&frame.payload.bytes, self.numbered.number(), now_ms);
+            }
             return self.pass(frame);
         };
         self.unnumbered.numbered();

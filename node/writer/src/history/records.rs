@@ -9,6 +9,7 @@ use std::{
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
+use super::Description;
 use crate::{
     completeness::{GapCause, ReportedGap},
     intervals::Intervals,
@@ -27,6 +28,7 @@ pub enum HistoryRecord {
     Checkpoint(Box<Checkpoint>),
     Gap(Box<GapRecord>),
     Positions(Arc<Positions>),
+    Description(Arc<Description>),
 }
 
 /// A record to write. Its key is unique within the stream, and without a value it removes that key.
@@ -45,6 +47,7 @@ impl HistoryRecord {
             "checkpoint" => serde_json::from_slice(value).map(Self::Checkpoint),
             "gap" => serde_json::from_slice(value).map(Self::Gap),
             POSITIONS_KEY => serde_json::from_slice(value).map(Self::Positions),
+            "description" => serde_json::from_slice(value).map(Self::Description),
             _ => return None,
         })
     }
@@ -54,6 +57,7 @@ impl HistoryRecord {
             Self::Checkpoint(checkpoint) => serde_json::to_vec(checkpoint),
             Self::Gap(gap) => serde_json::to_vec(gap),
             Self::Positions(positions) => serde_json::to_vec(positions),
+            Self::Description(description) => serde_json::to_vec(description),
         }
         .expect("a record holds only numbers and texts")
     }
@@ -324,15 +328,20 @@ mod tests {
         let checkpoint = r#"{"connector":"c","epoch":7,"part":1,"at_ms":90,"clock_ahead_ms":0,"complete":[[10,20],[30,80]],"withdrawn":[[2,4]],"through_ms":80,"interrupted":true,"began_ms":10,"searched_until_ms":10,"records":5,"start_offsets":{"t":{"0":0}},"end_offsets":{"t":{"0":9}},"gap_count":1,"flagged":[{"from_ms":20,"to_ms":30,"cause":"not_subscribed"}],"unflagged":[{"from_ms":2,"to_ms":4,"cause":"symbol_refused"}],"last_records":[{"cursor":"c9","record":[7,5],"fingerprint":"000000000000000000000000000000ff","subscription":3,"index":5}],"has_positions":true}"#;
         let gap = r#"{"from_ms":20,"to_ms":30,"cause":"missing_numbers","symbols":["A"],"numbers":{"A":[[5,8]]},"after_record":[7,2],"ends_after_record":[7,3],"offsets":{"t":{"0":4}},"revision":3,"filled":true,"covers":"all","verified":["A"],"unconfirmed":["B"],"written":3,"problem":"late","has_books":true,"books_valid_ms":35}"#;
         let positions = r#"{"at_ms":19,"record":[7,2],"offsets":{"t":{"0":3}},"exact_since_ms":0,"archived_kinds":["00000000000000000000000000000011"],"symbols":{"A":{"kinds":[{"kind":"00000000000000000000000000000011","last":[{"at_ms":19,"record":[7,2],"fingerprint":"000000000000000000000000000000fe","number":4,"cursor":"c4"}],"earlier_cursor":"c3","earlier_cursor_ms":12}],"filled":["000000000000000000000000000000fd"],"has_more_filled":true}},"channels":{"A":{"kind":"00000000000000000000000000000011","runs":{"1":{"end":5,"first_ms":10,"last_ms":19}}}}}"#;
-        for (key, text) in
-            [("checkpoint/7/1", checkpoint), ("gap/20-30/missing_numbers", gap), ("positions", positions)]
-        {
+        let description = r#"{"cluster":"x","connector":"c-1","market":"c","created_ms":5,"revision":3,"since_ms":6,"deleted":false,"topics":["t"],"gap_topic":"g","dead_letter_topic":null,"symbols":["A"],"keyed":true,"symbol_fields":["/s"],"time_fields":["/E"],"number_field":"/t","channel_fields":["/s"],"has_snapshots":true,"update_field":"/u"}"#;
+        for (key, text) in [
+            ("checkpoint/7/1", checkpoint),
+            ("gap/20-30/missing_numbers", gap),
+            ("positions", positions),
+            ("description/3", description),
+        ] {
             let record = HistoryRecord::parse(key, text.as_bytes()).unwrap().unwrap();
             assert_eq!(String::from_utf8(record.to_json()).unwrap(), text);
             match record {
                 HistoryRecord::Checkpoint(checkpoint) => assert_eq!(checkpoint.entry().key, key),
                 HistoryRecord::Gap(gap) => assert_eq!(gap.key(), key),
                 HistoryRecord::Positions(_) => assert_eq!(POSITIONS_KEY, key),
+                HistoryRecord::Description(description) => assert_eq!(description.entry().key, key),
             }
         }
         assert!(HistoryRecord::parse("later/1", b"?").is_none());

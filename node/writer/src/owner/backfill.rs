@@ -1,6 +1,6 @@
 //! Records that come from neither subscription: backfilled messages, notices about missing ones, and fresh snapshots.
 
-use twinfeed_dedup::{Fingerprint, FrameKind as Kind, SubscriptionId};
+use twinfeed_dedup::{Fingerprint, FrameKind as Kind, Side, SubscriptionId};
 
 use super::StreamOwner;
 use crate::{
@@ -22,17 +22,22 @@ impl StreamOwner {
         self.merge.add_generated(fingerprint, bytes, payload);
     }
 
-    /// Writes a message of another connection directly after this node's last frame. Returns false if later messages
+    /// Writes a message of another connection directly after this side's last frame. Returns false if later messages
     /// have been written, or earlier ones are still held back.
-    pub(crate) fn insert(&mut self, frame: Frame) -> bool {
+    pub(crate) fn insert(&mut self, side: Side, frame: Frame) -> bool {
         let twinfeed_dedup::Frame { fingerprint, bytes, payload, .. } =
             payload::numbered(&self.identity, SubscriptionId::NONE, 0, frame);
-        let is_level = self.merge.is_level_with_own() && self.order.as_ref().is_none_or(|order| order.is_empty());
+        let is_level = self.merge.is_level_with(side) && self.order.as_ref().is_none_or(|order| order.is_empty());
         if is_level {
             self.inserted_through = self.merge.next_sequence();
             self.merge.add_generated(fingerprint, bytes, payload);
         }
         is_level
+    }
+
+    /// Returns whether the other subscription is aligned, and the merge has all that it has delivered.
+    pub(crate) fn has_merged_other_side(&self) -> bool {
+        self.held_back.is_empty() && self.merge.status().standby_aligned
     }
 
     pub(crate) fn knows(&self, frame: &Frame) -> bool {

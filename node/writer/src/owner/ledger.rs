@@ -63,8 +63,12 @@ impl StreamOwner {
     /// Asks the standby for the mark that a decision waits for. Called on each tick.
     pub(super) fn request_standby_mark(&mut self, now_ms: u64) {
         let wanted_ms = self.merge.mark_wanted_ms(Side::Standby).filter(|wanted_ms| *wanted_ms <= now_ms);
+        wanted_ms.into_iter().for_each(|wanted_ms| self.want_standby_mark(wanted_ms));
+    }
+
+    pub(crate) fn want_standby_mark(&mut self, at_ms: u64) {
         if let Some(standby) = self.standby.as_mut().filter(|_| !self.has_local_secondary) {
-            standby.mark_wanted_ms = wanted_ms.or(standby.mark_wanted_ms);
+            standby.mark_wanted_ms = Some(at_ms);
         }
     }
 
@@ -72,15 +76,20 @@ impl StreamOwner {
     pub(crate) fn owes_ledger(&self, gaps: &GapLog) -> bool {
         let standby = self.standby.as_ref().filter(|it| matches!(it.session, OwnerSessionState::Established));
         standby.is_some_and(|it| {
-            it.ledger_sent != Some((self.merge.complete_through_ms(), it.mark_wanted_ms, gaps.revision()))
+            it.ledger_sent
+                != Some((self.merge.complete_through_ms(), it.mark_wanted_ms, gaps.revision(), self.books_revision))
         })
     }
 
     /// Returns that state. It precedes any ack that is due.
     pub(crate) fn next_ledger(&mut self, gaps: &GapLog, complete_through_ms: Option<u64>) -> Option<OwnerLedger> {
         let standby = self.standby.as_mut()?;
-        standby.ledger_sent = Some((self.merge.complete_through_ms(), standby.mark_wanted_ms, gaps.revision()));
+        let state = (self.merge.complete_through_ms(), standby.mark_wanted_ms, gaps.revision(), self.books_revision);
+        let sent_revision = standby.ledger_sent.replace(state).map_or(0, |(.., revision)| revision);
         Some(OwnerLedger {
+            books_revision: Some(self.books_revision).filter(|revision| *revision > 0),
+            wants_payloads: self.wants_payloads,
+            books: (sent_revision != self.books_revision).then(|| self.valid_books.clone()),
             complete_through_ms: complete_through_ms.map(|through_ms| gaps.bound(through_ms)),
             unbroken_since_ms: self.recorder.unbroken_since_ms(),
             unrecorded_since_ms: self.recorder.unrecorded_since_ms(),

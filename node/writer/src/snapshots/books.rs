@@ -1,44 +1,31 @@
-//! Decides when each symbol's order book is fetched, and where among its updates it is written (docs/books.md). Pure.
+//! Decides when each symbol's order book is fetched (docs/books.md). Pure. Times are milliseconds on the writer's clock.
 //!
-//! A book is older than the updates that arrive while it is fetched, so its symbol is held meanwhile: the updates wait
-//! here, and the other symbols pass. The book then goes before the first update that it does not contain. If none
-//! arrives, it is written once the answer to a later ping shows that no older one is on its way. Times are milliseconds
-//! on the writer's clock.
+//! `placing` finds a book's place among the updates, and `handover` tells a successor which books are valid.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+mod handover;
+mod placing;
 
-use twinfeed_dedup::Mark;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::{BookRules, breaks::Breaks};
-use crate::{Backoff, completeness::GapCause, fill::FetchError, frame::Frame, history::GapRecord, io::Now};
+use twinfeed_dedup::{Mark, Side};
 
-/// The longest time for which a symbol is held.
-const HOLD_MS_MAX: u64 = 5_000;
+use self::placing::Hold;
+pub(crate) use self::{handover::ValidBooks, placing::BookSink};
+use super::{BookRules, UpdateNumbers, breaks::Breaks};
+use crate::{completeness::GapCause, fill::FetchError, frame::Frame, history::GapRecord, io::Now, report::BookStatus};
+
 const HOLDS_MAX: usize = 64;
-const HELD_BYTES_MAX: usize = 16 * 1024 * 1024;
 const SYMBOLS_MAX: usize = 65_536;
-/// How long the writer may refuse a book whose place is known, because it is aligning the subscriptions.
-const REFUSAL_MS_MAX: u64 = 500;
-/// For a server that answers no pings: a message that is read this long after a book shows that no older update follows.
-const WITHOUT_MARKS_MS: u64 = 1_000;
 /// Requests that are late by up to this time, which is the longest between two ticks, are made up for.
 const LATE_MS_MAX: u64 = 200;
 /// The pause of all requests after the provider has failed without asking for one.
 const OUTAGE_PAUSE_MS: u64 = 2_000;
-const RETRY: Backoff = Backoff::from_millis(1_000, 300_000);
+/// A book that has failed this often in a row is a problem in the status, and no longer goes before the fills.
+const FAILURES_MAX: u32 = 2;
 /// If none of this many messages is an update, the configured fields may be wrong, and then a book would be written at
 /// any place. So none is requested until an update arrives, and after this time that is reported.
 const UNRECOGNISED_MAX: u64 = 20;
 const UNRECOGNISED_REPORT_MS: u64 = 30_000;
-
-/// The stream's writer.
-pub(crate) trait BookSink {
-    fn pass(&mut self, frames: Vec<Frame>);
-    /// Returns whether this update has been accepted already, from the other subscription.
-    fn has(&self, update: &Frame) -> bool;
-    /// Writes a book after the frames that have been passed, and returns false if that is not possible now.
-    fn insert(&mut self, book: Frame) -> bool;
-}
 
 #[derive(Debug)]
 pub(crate) struct Books {
@@ -56,13 +43,21 @@ pub(crate) struct Books {
     holds: BTreeMap<u64, Hold>,
     next_hold: u64,
     held_bytes: usize,
+    /// How long a symbol is held before its book is requested. It grows while the provider's books are too old.
+    lead_ms: u64,
     next_request_ms: u64,
+    /// Set while a turn in the host's budget is awaited, to whether that is urgent.
+    awaited_turn: Option<bool>,
+    /// The subscription among whose updates the books are placed.
+    side: Side,
     connection: Connection,
     /// The number of messages so far, or `None` once one of them was an update.
     unrecognised: Option<u64>,
     /// When to report that no update has been recognised.
     unrecognised_report_ms: Option<u64>,
     failures: Vec<String>,
+    /// When the successor's list of valid books is to be renewed, if it is out of date.
+    handover_due_ms: Option<u64>,
 }
 
 /// What is known about the owner's connection.
@@ -79,51 +74,23 @@ struct Symbol {
     name: String,
     due_ms: Option<u64>,
     hold: Option<u64>,
-    /// The last number of the last update that has been passed.
+    /// The last number of the last update that has been passed, and when that was.
     passed: Option<u64>,
+    passed_ms: u64,
+    /// The numbers may have started again since the last update, because there was a gap or another symbol's have.
+    may_have_restarted: bool,
     /// The last number of this connection's last update, and the number up to which it and the last book have no break.
     read: Option<u64>,
     unbroken: Option<u64>,
+    /// A standby has seen a break in the numbers, which only a book with at least this number repairs.
+    broken_through: Option<u64>,
+    /// The number of attempts in a row that have failed, and the reason of the last.
     failures: u32,
+    failure: String,
+    /// The number of the last book.
+    book: u64,
     /// When the book was written from which the updates have had no break.
     valid_since_ms: Option<u64>,
-}
-
-#[derive(Debug)]
-struct Hold {
-    symbol: String,
-    since_ms: u64,
-    updates: VecDeque<HeldUpdate>,
-    state: HoldState,
-}
-
-#[derive(Debug)]
-struct HeldUpdate {
-    first: Option<u64>,
-    last: u64,
-    frame: Frame,
-}
-
-#[derive(Debug)]
-enum HoldState {
-    /// The last book was too old, so another one is to be requested.
-    Outdated,
-    Requested,
-    Fetched {
-        number: u64,
-        book: Frame,
-        at_ms: u64,
-        refused_since_ms: Option<u64>,
-    },
-    Failed(String),
-}
-
-/// How a hold has ended.
-enum HoldEnd {
-    Written(u64),
-    /// The book is fetched again without a report.
-    Cancelled,
-    Failed(String),
 }
 
 impl Books {
@@ -138,11 +105,15 @@ impl Books {
             holds: BTreeMap::new(),
             next_hold: 0,
             held_bytes: 0,
+            lead_ms: 0,
             next_request_ms: 0,
+            awaited_turn: None,
+            side: Side::Own,
             connection: Connection::default(),
             unrecognised: Some(0),
             unrecognised_report_ms: None,
             failures: Vec::new(),
+            handover_due_ms: None,
         }
     }
 
@@ -152,6 +123,7 @@ impl Books {
         if std::mem::replace(&mut self.rules, rules).digest != self.rules.digest {
             self.unrecognised = Some(0);
             self.unrecognised_report_ms = None;
+            self.next_request_ms = 0;
             self.want_all();
         }
         let names: HashMap<String, &str> = names.iter().map(|name| (name.to_lowercase(), &**name)).collect();
@@ -183,18 +155,12 @@ impl Books {
     /// Notes that a symbol's book is not valid any more. It becomes due ahead of those that are only due by their interval.
     fn invalidate(&mut self, key: &str) {
         self.symbols.get_mut(key).into_iter().for_each(|symbol| symbol.valid_since_ms = None);
+        self.handover_due_ms = Some(0);
         self.want(key, 0);
     }
 
     fn want_all(&mut self) {
         self.symbols.keys().cloned().collect::<Vec<_>>().iter().for_each(|key| self.invalidate(key));
-    }
-
-    /// Begins a new owner's books. It does not know which ones the former owner had still to fetch.
-    pub(crate) fn begin_epoch(&mut self, is_continued: bool) {
-        self.has_unseen |= is_continued;
-        self.breaks = Breaks::default();
-        self.want_all();
     }
 
     /// Returns the symbols whose books a gap concerns.
@@ -212,6 +178,7 @@ impl Books {
             if gap.cause != GapCause::MissingUpdates {
                 self.breaks.forget(&key);
                 self.invalidate(&key);
+                self.symbols.get_mut(&key).into_iter().for_each(|symbol| symbol.may_have_restarted = true);
             }
         }
         if gap.symbols.is_empty() {
@@ -233,18 +200,11 @@ impl Books {
     pub(crate) fn note_other(&mut self, message: &[u8], received_ms: u64, now_ms: u64) {
         if let Some(update) = self.rules.update.read(message) {
             let key = update.symbol.to_lowercase();
-            self.symbols.get_mut(&key).into_iter().for_each(|it| it.passed = it.passed.max(Some(update.last)));
+            if let Some(symbol) = self.symbols.get_mut(&key) {
+                (symbol.passed, symbol.passed_ms) = (symbol.passed.max(Some(update.last)), now_ms);
+            }
             if self.breaks.note(&key, &update, false, received_ms, now_ms) {
                 self.invalidate(&key);
-            }
-        }
-    }
-
-    /// Notes the frames of a node that is not the owner. After a takeover, no book may be older than they are.
-    pub(crate) fn observe(&mut self, frames: &[Frame]) {
-        for update in frames.iter().filter_map(|frame| self.rules.update.read(&frame.payload)) {
-            if let Some(symbol) = self.symbols.get_mut(&update.symbol.to_lowercase()) {
-                symbol.passed = Some(update.last);
             }
         }
     }
@@ -252,10 +212,21 @@ impl Books {
     /// Notes that the owner's connection has opened or closed, while no symbol is held.
     pub(crate) fn connection_changed(&mut self) {
         self.connection = Connection::default();
+        self.follow(self.side);
+    }
+
+    /// Places the books among the updates of this subscription from now on. No symbol may be held.
+    pub(crate) fn follow(&mut self, side: Side) {
+        self.side = side;
         for symbol in self.symbols.values_mut() {
             symbol.read = None;
             symbol.unbroken = None;
         }
+    }
+
+    /// Returns when the owner's connection last delivered a frame, or 0.
+    pub(crate) fn last_frame_ms(&self) -> u64 {
+        self.connection.last_frame_ms
     }
 
     pub(crate) fn mark(&mut self, mark: Mark) {
@@ -268,139 +239,85 @@ impl Books {
         }
     }
 
-    /// Takes the frames of the owner's connection, and returns those that are not held.
-    pub(crate) fn take(&mut self, frames: Vec<Frame>, now_ms: u64) -> Vec<Frame> {
-        self.connection.last_frame_ms = now_ms;
-        frames.into_iter().filter_map(|frame| self.take_one(frame, now_ms)).collect()
-    }
-
-    fn take_one(&mut self, frame: Frame, now_ms: u64) -> Option<Frame> {
-        let Some(update) = self.rules.update.read(&frame.payload) else {
-            self.unrecognised = self.unrecognised.map(|count| count + 1);
-            return Some(frame);
-        };
-        self.unrecognised = None;
+    /// Returns the key of a frame's symbol and its numbers, if it is an update.
+    fn recognise(&mut self, frame: &Frame) -> Option<(String, UpdateNumbers)> {
+        let update = self.rules.update.read(&frame.payload);
+        self.unrecognised = self.unrecognised.filter(|_| update.is_none()).map(|count| count + 1);
+        let update = update?;
         let key = update.symbol.to_lowercase();
         self.add_symbol(&key, &update.symbol);
-        let Some(symbol) = self.symbols.get_mut(&key) else { return Some(frame) };
-        let has_restarted = symbol.read.is_some_and(|read| update.last < read);
-        let has_skipped = update.first.zip(symbol.unbroken).is_some_and(|(first, last)| first > last.saturating_add(1));
-        if has_restarted {
-            self.breaks.forget(&key);
+        Some((key, update))
+    }
+
+    /// Checks that an update of the followed subscription continues its symbol's numbers.
+    fn check_continuity(&mut self, key: &str, update: &UpdateNumbers, frame: &Frame, now_ms: u64) {
+        let Some(symbol) = self.symbols.get_mut(key) else { return };
+        let is_expected = std::mem::take(&mut symbol.may_have_restarted);
+        // An update that is merely late does not halve the number.
+        let concerns_others = !is_expected && symbol.read.is_some_and(|read| update.last < read / 2);
+        let step = symbol.step(update);
+        if step == Step::Restarts {
+            self.breaks.forget(key);
         }
-        self.breaks.note(&key, &update, true, frame.received_at_ns / 1_000_000, now_ms);
-        symbol.read = Some(update.last);
-        symbol.unbroken = symbol.unbroken.filter(|_| !has_restarted).max(symbol.read);
-        let passed = match symbol.hold.and_then(|number| self.holds.get_mut(&number)) {
-            Some(hold) => {
-                self.held_bytes += frame.bytes();
-                hold.updates.push_back(HeldUpdate { first: update.first, last: update.last, frame });
-                None
-            }
-            None => {
-                symbol.passed = symbol.read;
-                Some(frame)
-            }
-        };
-        if has_restarted || has_skipped {
-            self.invalidate(&key);
+        self.breaks.note(key, update, true, frame.received_at_ns / 1_000_000, now_ms);
+        if step != Step::Continues {
+            self.invalidate(key);
         }
-        passed
+        if concerns_others {
+            for other in self.symbols.keys().filter(|other| *other != key).cloned().collect::<Vec<_>>() {
+                self.symbols.get_mut(&other).into_iter().for_each(|symbol| symbol.may_have_restarted = true);
+                self.want(&other, now_ms);
+            }
+        }
     }
 
-    /// Returns the number of the oldest hold, or that of the next one if there is none.
-    pub(crate) fn oldest_hold(&self) -> u64 {
-        self.holds.first_key_value().map_or(self.next_hold, |(number, _)| *number)
+    /// Returns the entry of `due` whose book is to be requested next, if one may be requested now.
+    fn next_due(&self, now_ms: u64) -> Option<&(u64, String)> {
+        if now_ms < self.next_request_ms || self.holds.len() >= HOLDS_MAX || self.unrecognised >= Some(UNRECOGNISED_MAX)
+        {
+            return None;
+        }
+        // A book that is older than the subscription would lack the updates between them.
+        let is_subscribed = self.side == Side::Standby
+            || self.connection.effective_ms.is_some_and(|effective_ms| !self.has_unseen || now_ms >= effective_ms);
+        let is_ready = |symbol: &Symbol| symbol.hold.is_none() && (is_subscribed || symbol.read.is_some());
+        let mut due = self.due.iter().take_while(|(due_ms, _)| *due_ms <= now_ms);
+        due.find(|(_, key)| self.symbols.get(key).is_some_and(is_ready))
     }
 
-    pub(crate) fn held_since_ms(&self) -> Option<u64> {
-        self.holds.first_key_value().map(|(_, hold)| hold.since_ms)
-    }
-
-    /// Returns the number of the next hold. All present ones have ended once [`Self::oldest_hold`] has reached it.
-    pub(crate) fn next_hold(&self) -> u64 {
-        self.next_hold
-    }
-
-    /// Returns the hold and the symbol of a book that is to be requested now. The symbol is held from now on.
-    pub(crate) fn next_request(&mut self, now_ms: u64) -> Option<(u64, String)> {
-        if let Some(count) = self.unrecognised.filter(|count| *count >= UNRECOGNISED_MAX) {
+    /// Returns `Some` if a turn in the host's budget is to be asked for now, with whether it is for a missing book.
+    pub(crate) fn wanted_turn(&mut self, now_ms: u64) -> Option<bool> {
+        if self.unrecognised >= Some(UNRECOGNISED_MAX) {
             let report_ms = self.unrecognised_report_ms.get_or_insert(now_ms + UNRECOGNISED_REPORT_MS);
             if now_ms >= *report_ms {
                 *report_ms = u64::MAX;
-                self.failures.push(format!(
-                    "none of {count} messages is a book update; check twinfeed.symbol.field and twinfeed.snapshot.update.*"
-                ));
+                self.failures.extend(self.unrecognised_problem());
             }
+        }
+        if self.awaited_turn == Some(true) {
             return None;
         }
-        if now_ms < self.next_request_ms {
-            return None;
-        }
-        let outdated = self.holds.iter().find(|(_, hold)| matches!(hold.state, HoldState::Outdated));
-        let number = outdated.map(|(number, _)| *number).or_else(|| self.begin_hold(now_ms))?;
-        let hold = self.holds.get_mut(&number)?;
-        hold.state = HoldState::Requested;
-        let interval_ms = 60_000_u64.div_ceil(self.rules.requests_per_minute);
-        let late_ms = LATE_MS_MAX.min(now_ms - self.next_request_ms);
-        self.next_request_ms = now_ms - late_ms + interval_ms;
-        Some((number, self.symbols.get(&hold.symbol)?.name.clone()))
+        let symbol = self.symbols.get(&self.next_due(now_ms)?.1)?;
+        let is_urgent = symbol.valid_since_ms.is_none() && symbol.failures < FAILURES_MAX;
+        (self.awaited_turn.replace(is_urgent) != Some(is_urgent)).then_some(is_urgent)
     }
 
-    fn begin_hold(&mut self, now_ms: u64) -> Option<u64> {
-        // A book that is older than the subscription would lack the updates between them.
-        let is_subscribed =
-            self.connection.effective_ms.is_some_and(|effective_ms| !self.has_unseen || now_ms >= effective_ms);
-        let is_ready = |symbol: &Symbol| symbol.hold.is_none() && (is_subscribed || symbol.read.is_some());
-        let mut due = self.due.iter().take_while(|(due_ms, _)| *due_ms <= now_ms && self.holds.len() < HOLDS_MAX);
-        let entry = due.find(|(_, key)| self.symbols.get(key).is_some_and(is_ready))?.clone();
+    /// Takes the answer of the host's budget, and holds the next symbol if `can_place` says that its book could be written.
+    pub(crate) fn turn_given(&mut self, result: Result<(), &FetchError>, can_place: bool, now_ms: u64) {
+        self.awaited_turn = None;
+        if let Err(error) = result {
+            return self.pause(error, now_ms);
+        }
+        let Some(entry) = self.next_due(now_ms).filter(|_| can_place).cloned() else { return };
         self.due.remove(&entry);
-        let number = self.next_hold;
-        self.next_hold += 1;
-        let symbol = self.symbols.get_mut(&entry.1)?;
-        symbol.due_ms = None;
-        symbol.hold = Some(number);
-        let hold = Hold { symbol: entry.1, since_ms: now_ms, updates: VecDeque::new(), state: HoldState::Requested };
-        self.holds.insert(number, hold);
-        Some(number)
+        self.begin_hold(entry.1, now_ms);
+        let late_ms = LATE_MS_MAX.min(now_ms - self.next_request_ms);
+        self.next_request_ms = now_ms - late_ms + 60_000_u64.div_ceil(self.rules.requests_per_minute);
     }
 
-    /// Takes the result of a request: the number of the last update that the book contains, and its message.
-    pub(crate) fn answered(&mut self, hold: u64, result: Result<(u64, Frame), FetchError>, now_ms: u64) {
-        if let Some(error) = result.as_ref().err().filter(|error| error.concerns_all) {
-            self.next_request_ms = self.next_request_ms.max(now_ms + error.retry_after_ms.unwrap_or(OUTAGE_PAUSE_MS));
-        }
-        if let Some(hold) = self.holds.get_mut(&hold) {
-            hold.state = match result {
-                Ok((number, book)) => HoldState::Fetched { number, book, at_ms: now_ms, refused_since_ms: None },
-                Err(failure) => HoldState::Failed(failure.reason),
-            };
-        }
-    }
-
-    /// Returns whether a book waits for the answer to a ping.
-    pub(crate) fn wants_ping(&self) -> bool {
-        let waits = |hold: &Hold| matches!(hold.state, HoldState::Fetched { at_ms, .. } if self.connection.alive_ms <= Some(at_ms));
-        self.holds.values().any(waits)
-    }
-
-    /// Writes the books whose places are known, and ends the holds that have failed.
-    pub(crate) fn advance(&mut self, sink: &mut impl BookSink, now_ms: u64) {
-        for number in self.holds.keys().copied().collect::<Vec<_>>() {
-            let Some(mut hold) = self.holds.remove(&number) else { continue };
-            let is_overdue = now_ms >= hold.since_ms + HOLD_MS_MAX || self.held_bytes > HELD_BYTES_MAX;
-            match self.place(&mut hold, sink, now_ms).or_else(|| is_overdue.then(|| overdue(&hold.state))) {
-                Some(end) => self.end_hold(hold, end, sink, now_ms),
-                None => drop(self.holds.insert(number, hold)),
-            }
-        }
-    }
-
-    /// Ends all holds. Their books are fetched again.
-    pub(crate) fn release(&mut self, sink: &mut impl BookSink, now_ms: u64) {
-        for hold in std::mem::take(&mut self.holds).into_values() {
-            self.end_hold(hold, HoldEnd::Cancelled, sink, now_ms);
-        }
+    fn pause(&mut self, error: &FetchError, now_ms: u64) {
+        let pause_ms = error.retry_after_ms.or(error.concerns_all.then_some(OUTAGE_PAUSE_MS));
+        self.next_request_ms = self.next_request_ms.max(pause_ms.map_or(0, |pause_ms| now_ms + pause_ms));
     }
 
     /// Takes the reasons why books have not been written since the last call.
@@ -408,81 +325,44 @@ impl Books {
         std::mem::take(&mut self.failures)
     }
 
-    /// Tries to write the hold's book, and returns `None` if the hold goes on.
-    fn place(&mut self, hold: &mut Hold, sink: &mut impl BookSink, now_ms: u64) -> Option<HoldEnd> {
-        let (number, book, at_ms, refused_since_ms) = match &mut hold.state {
-            HoldState::Outdated | HoldState::Requested => return None,
-            HoldState::Failed(why) => return Some(HoldEnd::Failed(std::mem::take(why))),
-            HoldState::Fetched { number, book, at_ms, refused_since_ms } => (*number, &*book, *at_ms, refused_since_ms),
-        };
-        let contained = hold.updates.iter().take_while(|update| update.last <= number).count();
-        self.pass(&hold.symbol, hold.updates.drain(..contained), sink);
-        let next = hold.updates.front();
-        let is_outdated = self.symbols.get(&hold.symbol).is_some_and(|symbol| symbol.passed > Some(number))
-            || next.is_some_and(|next| next.first > Some(number.saturating_add(1)) || sink.has(&next.frame));
-        if is_outdated {
-            hold.state = HoldState::Outdated;
-            return None;
-        }
-        let Connection { alive_ms, last_frame_ms, .. } = self.connection;
-        let is_drained = alive_ms.map_or(last_frame_ms >= at_ms + WITHOUT_MARKS_MS, |alive_ms| alive_ms > at_ms);
-        if next.is_none() && !is_drained {
-            return None;
-        }
-        if sink.insert(book.clone()) {
-            return Some(HoldEnd::Written(number));
-        }
-        (now_ms >= *refused_since_ms.get_or_insert(now_ms) + REFUSAL_MS_MAX).then_some(HoldEnd::Cancelled)
+    fn unrecognised_problem(&self) -> Option<String> {
+        let count = self.unrecognised.filter(|_| self.unrecognised_report_ms == Some(u64::MAX))?;
+        Some(format!(
+            "none of {count} messages is a book update; check twinfeed.symbol.field and twinfeed.snapshot.update.*"
+        ))
     }
 
-    fn pass(&mut self, key: &str, updates: impl Iterator<Item = HeldUpdate>, sink: &mut impl BookSink) {
-        let mut frames = Vec::new();
-        for update in updates {
-            self.held_bytes -= update.frame.bytes();
-            if let Some(symbol) = self.symbols.get_mut(key) {
-                symbol.passed = Some(update.last);
-            }
-            frames.push(update.frame);
-        }
-        if !frames.is_empty() {
-            sink.pass(frames);
-        }
-    }
-
-    fn end_hold(&mut self, hold: Hold, end: HoldEnd, sink: &mut impl BookSink, now_ms: u64) {
-        self.pass(&hold.symbol, hold.updates.into_iter(), sink);
-        let Some(symbol) = self.symbols.get_mut(&hold.symbol) else { return };
-        symbol.hold = None;
-        let due_ms = match end {
-            HoldEnd::Written(number) => {
-                symbol.failures = 0;
-                // A break among the held updates has made the book due again.
-                symbol.valid_since_ms = symbol.valid_since_ms.or(Some(now_ms)).filter(|_| symbol.due_ms.is_none());
-                self.has_progress = true;
-                symbol.unbroken = symbol.unbroken.max(Some(number));
-                (self.rules.interval_ms > 0).then(|| hold.since_ms + self.rules.interval_ms)
-            }
-            HoldEnd::Cancelled => Some(0),
-            HoldEnd::Failed(why) => {
-                self.failures.push(format!("{}: {why}", symbol.name));
-                symbol.failures += 1;
-                Some(now_ms + RETRY.delay_ms(symbol.failures - 1))
-            }
-        };
-        if let Some(due_ms) = due_ms {
-            self.want(&hold.symbol, due_ms);
+    pub(crate) fn status(&self) -> BookStatus {
+        let failing = self.symbols.values().filter(|symbol| symbol.failures >= FAILURES_MAX);
+        let failure = failing.min_by_key(|symbol| &symbol.name).map(|symbol| symbol.failure.clone());
+        BookStatus {
+            symbols: self.symbols.len() as u64,
+            missing: self.symbols.values().filter(|symbol| symbol.valid_since_ms.is_none()).count() as u64,
+            problem: self.unrecognised_problem().or(failure),
         }
     }
 }
 
-fn overdue(state: &HoldState) -> HoldEnd {
-    HoldEnd::Failed(match state {
-        HoldState::Outdated => "the provider's book is older than the updates that are written".to_owned(),
-        HoldState::Fetched { .. } => "neither a later update nor the answer to a ping arrived".to_owned(),
-        HoldState::Requested | HoldState::Failed(_) => {
-            format!("no usable book arrived within {} s, or within 16 MiB of updates", HOLD_MS_MAX / 1_000)
+/// How an update relates to the one before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Step {
+    Continues,
+    Skips,
+    Restarts,
+}
+
+impl Symbol {
+    /// Notes the next update of one connection.
+    fn step(&mut self, update: &UpdateNumbers) -> Step {
+        let skips = update.first.zip(self.unbroken).is_some_and(|(first, last)| first > last.saturating_add(1));
+        let restarts = self.read.replace(update.last).is_some_and(|read| update.last < read);
+        self.unbroken = self.unbroken.filter(|_| !restarts).max(self.read);
+        match (restarts, skips) {
+            (true, _) => Step::Restarts,
+            (false, true) => Step::Skips,
+            (false, false) => Step::Continues,
         }
-    })
+    }
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 
 use twinfeed_dedup::Confirmation;
 
-use super::*;
-use crate::{frame::FrameKind, reader::Reader, snapshots::UpdateNumbers};
+use super::{placing::HOLD_MS_MAX, *};
+use crate::{frame::FrameKind, reader::Reader};
 
 /// The topic so far. An update is written as `a2-3`: its symbol, and its first and last number.
 #[derive(Default)]
@@ -21,7 +21,11 @@ impl BookSink for Topic {
         self.from_standby.contains(&label(update))
     }
 
-    fn insert(&mut self, book: Frame) -> bool {
+    fn complete_through_ms(&self) -> Option<u64> {
+        None
+    }
+
+    fn insert(&mut self, _: Side, book: Frame) -> bool {
         self.records.push(label(&book));
         true
     }
@@ -29,6 +33,14 @@ impl BookSink for Topic {
 
 fn frame(json: String) -> Frame {
     Frame { kind: FrameKind::Text, payload: json.into(), received_at_ns: 0 }
+}
+
+fn frames(labels: &str) -> Vec<Frame> {
+    let message = |label: &str| match label[1..].split_once('-') {
+        Some((first, last)) => format!(r#"{{"label":"{label}","s":"{}","U":{first},"u":{last}}}"#, &label[..1]),
+        None => format!(r#"{{"label":"{label}"}}"#),
+    };
+    labels.split(' ').map(message).map(frame).collect()
 }
 
 fn label(frame: &Frame) -> String {
@@ -63,18 +75,40 @@ impl Market {
         Self { books, topic: Topic::default(), now_ms: 0 }
     }
 
+    fn now(&self) -> Now {
+        Now { us: self.now_ms * 1_000, wall_ns: self.now_ms * 1_000_000 }
+    }
+
     fn read(&mut self, labels: &str) {
-        let message = |label: &str| match label[1..].split_once('-') {
-            Some((first, last)) => format!(r#"{{"label":"{label}","s":"{}","U":{first},"u":{last}}}"#, &label[..1]),
-            None => format!(r#"{{"label":"{label}"}}"#),
-        };
-        let passed = self.books.take(labels.split(' ').map(message).map(frame).collect(), self.now_ms);
+        let passed = self.books.take(frames(labels), self.now_ms);
         self.topic.pass(passed);
         self.wait(0);
     }
 
     fn request(&mut self) -> Option<(u64, String)> {
+        if self.books.wanted_turn(self.now_ms).is_some() {
+            self.books.turn_given(Ok(()), true, self.now_ms);
+        }
         self.books.next_request(self.now_ms)
+    }
+
+    fn request_at(&mut self, now_ms: u64) -> Option<(u64, String)> {
+        self.now_ms = now_ms;
+        self.request()
+    }
+
+    /// Answers each request of the next minute with a book of this number, and returns the symbols.
+    fn serve(&mut self, number: u64) -> String {
+        let mut symbols = String::new();
+        for _ in 0..60 {
+            if let Some((hold, symbol)) = self.request() {
+                self.answer(hold, number);
+                symbols += &symbol;
+            }
+            self.books.mark(Mark::Alive { at_ms: self.now_ms + 1 });
+            self.wait(1_000);
+        }
+        symbols
     }
 
     fn answer(&mut self, hold: u64, number: u64) {
@@ -132,10 +166,10 @@ fn an_outdated_book_is_not_written_and_another_one_is_requested() {
         market.request();
         market.read(if from_standby.is_empty() { "a7-7" } else { from_standby });
         market.answer(0, 5);
-        assert_eq!(market.written(), before, "{case}");
+        assert!(!market.written().contains("book"), "{case}");
         market.wait(1_000);
-        assert_eq!(market.request(), Some((0, "A".to_owned())), "{case}");
-        market.answer(0, 7);
+        assert_eq!(market.request(), Some((1, "A".to_owned())), "{case}");
+        market.answer(1, 7);
         market.read("a8-8");
         assert!(market.written().ends_with("-7 book7 a8-8"), "{case}: {}", market.written());
     }
@@ -162,7 +196,7 @@ fn a_book_is_fetched_again_after_a_gap_a_break_or_its_interval_and_within_the_ra
     fetch(&mut market);
 
     let mut market = Market::with_limits("A,B,C", 120, 0);
-    let times = (0..20).map(|tick| tick * 50).filter(|now_ms| market.books.next_request(*now_ms).is_some());
+    let times = (0..20).map(|tick| tick * 50).filter(|now_ms| market.request_at(*now_ms).is_some());
     assert_eq!(times.collect::<Vec<_>>(), [0, 500]);
 }
 
@@ -206,6 +240,80 @@ fn a_changed_list_fetches_only_the_new_symbols() {
     market.read("a6-6");
     market.answer(0, 5);
     market.books.configure(market.books.rules.clone(), &["B".into(), "A".into()]);
-    let requested: Vec<_> = (1..5).filter_map(|second| market.books.next_request(second * 1_000)).collect();
+    let requested: Vec<_> = (1..5).filter_map(|second| market.request_at(second * 1_000)).collect();
     assert_eq!(requested, [(1, "B".to_owned())]);
+}
+
+#[test]
+fn a_book_from_a_cache_is_requested_only_after_its_symbol_has_been_held_for_as_long() {
+    for age in [5, 30] {
+        let mut market = Market::with_limits("A", 10, 0);
+        for number in 100..400 {
+            market.read(&format!("a{number}-{number}"));
+            if let Some((hold, _)) = market.request() {
+                market.answer(hold, number - age);
+            }
+            market.wait(100);
+        }
+        let records = &market.topic.records;
+        let at = records.iter().position(|it| it.starts_with("book")).expect("a book");
+        assert!(records[at - 1].ends_with(&records[at].replace("book", "-")), "{:?}", &records[at - 1..=at]);
+        assert_eq!(market.books.status(), BookStatus { symbols: 1, missing: 0, problem: None });
+    }
+}
+
+#[test]
+fn a_quiet_symbol_gets_a_book_with_a_lower_number_only_if_the_numbers_may_have_restarted() {
+    let after = |event: fn(&mut Market)| {
+        let mut market = Market::subscribed("A,B");
+        market.read("a900-900 b900-900");
+        assert_eq!(market.serve(900), "AB");
+        event(&mut market);
+        market.serve(3);
+        (market.written().matches("book3").count(), market.books.status())
+    };
+    assert_eq!(after(|market| market.read("a1-3")).0, 2);
+    assert_eq!(after(|market| market.books.gap_found(&GapRecord::new(1, 2, GapCause::NotSubscribed))).0, 2);
+    let (books, status) = after(|market| market.books.want_all());
+    assert_eq!((books, status.missing), (0, 2));
+    assert_eq!(status.problem.unwrap(), "A: the provider's book is older than the updates that are written");
+}
+
+#[test]
+fn a_successor_fetches_only_the_books_that_are_not_known_to_be_valid() {
+    let mut owner = Market::subscribed("A,B,C");
+    owner.serve(5);
+    let none = ValidBooks::default();
+    assert_eq!(owner.books.next_handover(&none, false, owner.now()), None, "the books are not committed yet");
+    let all = owner.books.next_handover(&none, true, owner.now()).unwrap();
+    owner.read("c9-9");
+    let listed = owner.books.next_handover(&all, false, owner.now()).unwrap();
+    let mut successor = Market::subscribed("A,B,C");
+    successor.books.observe(&frames("a1-1 a4-5 a6-6 b6-6 b8-8"), 0);
+    successor.books.begin_epoch(true, &listed, successor.now());
+    assert_eq!(successor.serve(9), "BC");
+}
+
+#[test]
+fn a_missing_book_is_urgent_and_a_refresh_is_not() {
+    let mut market = Market::with_limits("A", 60, 60_000);
+    market.serve(5);
+    let turns = [(); 2].map(|()| market.books.wanted_turn(market.now_ms));
+    assert_eq!(turns, [Some(false), None]);
+    market.read("a9-9");
+    assert_eq!(market.books.wanted_turn(market.now_ms), Some(true));
+}
+
+#[test]
+fn the_other_subscription_stops_at_the_first_update_that_a_book_lacks() {
+    let mut market = Market::subscribed("A,B");
+    market.books.follow(Side::Standby);
+    market.request();
+    let admitted =
+        |market: &mut Market, labels| frames(labels).iter().take_while(|it| market.books.admits(it, 0)).count();
+    assert_eq!(admitted(&mut market, "b1-1 a4-5 a6-6"), 1);
+    market.answer(0, 5);
+    assert_eq!((admitted(&mut market, "a4-5 a6-6"), market.written()), (1, String::new()));
+    market.wait(0);
+    assert_eq!((market.written(), admitted(&mut market, "a6-6")), ("book5".to_owned(), 1));
 }

@@ -2,6 +2,7 @@
 //!
 //! A snapshot belongs directly before the update that followed it on its connection. That is the next message that the own
 //! connection has too, unless it is of a kind that never changes: equal heartbeats arrive at unrelated times.
+//! Two connections may order their symbols differently, so the next message of the snapshot's own symbol is preferred.
 
 use std::collections::HashMap;
 
@@ -9,7 +10,7 @@ use twinfeed_dedup::{Fingerprint, FrameKind as Kind, MessageIdentity, Shape};
 
 use crate::{
     frame::{Frame, FrameKind},
-    reader::Reader,
+    reader::{Reader, TextReader},
 };
 
 /// Why the snapshots have no place, at least so far.
@@ -36,6 +37,7 @@ pub(crate) fn places(
     own: &[Frame],
     is_snapshot: &Reader<bool>,
     identity: &MessageIdentity,
+    symbol: Option<&TextReader>,
 ) -> Result<Vec<(usize, Frame)>, Unplaced> {
     let fingerprint = |frame: &Frame| {
         identity.of(if frame.kind == FrameKind::Text { Kind::Text } else { Kind::Binary }, &frame.payload)
@@ -51,8 +53,16 @@ pub(crate) fn places(
     let is_update = |(shape, fingerprint): &(Shape, Fingerprint)| {
         shared.iter().flatten().any(|other| other.0 == *shape && other.1 != *fingerprint)
     };
+    let symbols: Vec<_> = further.iter().map(|frame| symbol?.read(&frame.payload)).collect();
     let mut places = Vec::new();
     for (index, snapshot) in further.iter().enumerate().filter(|(_, frame)| is_snapshot.read(&frame.payload)) {
+        let next = (index + 1..further.len()).find(|next| symbols[index].is_some() && symbols[*next] == symbols[index]);
+        if let Some((_, fingerprint)) = next.and_then(|next| shared[next])
+            && let [position] = positions[&fingerprint][..]
+        {
+            places.push((position, snapshot.clone()));
+            continue;
+        }
         let following: Vec<_> = shared[index + 1..].iter().flatten().copied().collect();
         let update = following.iter().position(is_update).ok_or(Unplaced::NoUpdates)?;
         let [mut position] = positions[&following[update].1][..] else { return Err(Unplaced::Ambiguous) };
@@ -78,7 +88,8 @@ mod tests {
         let frame = |text: &str| Frame { kind: FrameKind::Text, payload: text.to_owned().into(), received_at_ns: 0 };
         let [further, own] = [further, own].map(|list| list.split(',').map(frame).collect::<Vec<_>>());
         let is_snapshot = Reader::new(|message| message.starts_with(b"book"));
-        let places = places(&further, &own, &is_snapshot, &MessageIdentity::Content)?;
+        let symbol = TextReader::new(|message| Some(str::from_utf8(message).ok()?.split_once('@')?.1.into()));
+        let places = places(&further, &own, &is_snapshot, &MessageIdentity::Content, Some(&symbol))?;
         Ok(places.into_iter().map(|(at, frame)| (at, String::from_utf8_lossy(&frame.payload).into_owned())).collect())
     }
 
@@ -87,6 +98,11 @@ mod tests {
         let found = placed("hello,book a,beat,up 2,up 3,book b,own,up 4", "beat,up 1,up 2,up 3,up 4,beat");
         assert_eq!(found, Ok(vec![(2, "book a".into()), (4, "book b".into())]));
         assert_eq!(placed("book,delta,up 2,up 3", "up 1,delta,up 2,up 3"), Ok(vec![(1, "book".into())]));
+    }
+
+    #[test]
+    fn the_order_of_other_symbols_does_not_move_a_snapshot() {
+        assert_eq!(placed("book@a,up 7@b,up 2@a", "up 1@a,up 2@a,up 7@b"), Ok(vec![(1, "book@a".into())]));
     }
 
     #[test]

@@ -69,7 +69,10 @@ impl StreamStandby {
         })
     }
 
-    pub(crate) fn receive_ledger(&mut self, ledger: OwnerLedger) {
+    pub(crate) fn receive_ledger(&mut self, mut ledger: OwnerLedger) {
+        if ledger.books.is_none() && ledger.books_revision == self.owner_ledger.books_revision {
+            ledger.books = self.owner_ledger.books.take();
+        }
         self.owner_ledger = ledger;
     }
 

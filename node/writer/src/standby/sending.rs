@@ -123,7 +123,7 @@ impl StreamStandby {
     /// Returns the next frames to send. Once aligned, fingerprints suffice, as the owner has most payloads itself.
     fn frames_from(&self, id: SubscriptionId, from: u64) -> Option<(StandbyMessage, u64)> {
         let is_aligned = self.retention.is_aligned() && self.retention.subscription() == Some(id);
-        if is_aligned && self.in_full_until_ms.is_none() {
+        if is_aligned && self.in_full_until_ms.is_none() && !self.owner_ledger.wants_payloads {
             return self.digests_from(id, from);
         }
         let (first_index, frames) = self.whole_frames(id, from, RELAY_FRAMES_MAX);

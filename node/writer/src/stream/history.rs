@@ -8,7 +8,7 @@ use super::{WriterStream, phase::StreamPhase};
 use crate::{
     Backoff, Epoch,
     completeness::ReportedGap,
-    fill::Bounds,
+    fill::{Bounds, FetchError},
     history::{
         Checkpoint, CursorRecord, GapRecord, Hex, History, HistoryEntry, HistoryRecord, POSITIONS_KEY, Receipt,
         TopicOffsets, recorder::Recorder,
@@ -16,8 +16,9 @@ use crate::{
     io::{Now, RecallPlan, WriterOutput},
     owner::StreamOwner,
     record::OutRecord,
-    report::HistoryStatus,
+    report::{HistoryStatus, RequestPause},
     settings::StreamConfig,
+    snapshots::books::ValidBooks,
 };
 
 /// An interruption is recorded as an open gap after this time. A feed that replays may still make up for it.
@@ -25,6 +26,8 @@ const INTERRUPTED_MS_MIN: u64 = 5_000;
 /// The status counts the gaps of this period, unless the archive is asked for older ones.
 const COUNTED_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 const STATUS_EVERY_MS: u64 = 500;
+/// The status shows a pause for this long after its end, by when the next request may have begun another.
+const PAUSE_SHOWN_MS: u64 = 5_000;
 const RECALL_RETRY: Backoff = Backoff::from_millis(2_000, 600_000);
 /// The number of records that a checkpoint keeps for a feed with a cursor.
 const CURSOR_RECORDS: usize = 64;
@@ -42,6 +45,7 @@ pub(crate) struct HistoryStart {
     pub(crate) is_seamless: bool,
     pub(crate) flagged: Vec<ReportedGap>,
     pub(crate) last_records: Vec<CursorRecord>,
+    pub(crate) books: ValidBooks,
 }
 
 /// An owner's state between two checkpoints.
@@ -60,6 +64,10 @@ pub(super) struct HistoryState {
     has_unknown_gaps: bool,
     /// The checkpoint topic has been created again since the last write.
     is_lost: bool,
+    /// The revision whose description has been written.
+    described: Option<u64>,
+    /// The provider's last refusal of all requests.
+    pause: Option<RequestPause>,
     status_ms: u64,
 }
 
@@ -127,7 +135,7 @@ impl WriterStream {
             ..HistoryState::default()
         };
         self.begin_fills(owner.epoch, through_ms.is_none(), now);
-        self.holds.books.iter_mut().for_each(|books| books.begin_epoch(through_ms.is_some()));
+        self.holds.books.iter_mut().for_each(|books| books.begin_epoch(through_ms.is_some(), &start.books, now));
     }
 
     /// Returns the time before which every message is in the topic or in a reported gap, by this node's clock and Kafka's.
@@ -146,7 +154,7 @@ impl WriterStream {
         for mut gap in self.reporter.take_new_gaps() {
             gap.revision = self.settings.revision;
             gap.has_books = self.settings.books.is_some();
-            self.holds.books.iter_mut().for_each(|books| books.gap_found(&gap));
+            self.holds.gap_found(&gap);
             let before = self.filler.as_ref().and_then(|filler| filler.positions_before(Bounds::of(&gap)));
             owner.recorder.exclude(gap.period());
             owner.recorder.gaps.add(gap, before);
@@ -221,6 +229,9 @@ impl WriterStream {
         if std::mem::replace(&mut owner.recorder.part.interrupted, is_interrupted) != is_interrupted || has_begun {
             owner.recorder.hurry();
         }
+        if self.settings.description.is_some() && self.history.described != Some(self.settings.revision) {
+            owner.recorder.hurry();
+        }
         if owner.recorder.is_due(now.ms()) {
             self.write_checkpoint(now);
         }
@@ -252,6 +263,10 @@ impl WriterStream {
             last.drain(..last.len().saturating_sub(CURSOR_RECORDS));
         }
         let is_lost = std::mem::take(&mut self.history.is_lost);
+        let is_described = self.history.described.replace(self.settings.revision) == Some(self.settings.revision);
+        if let Some(description) = self.settings.description.clone().filter(|_| is_lost || !is_described) {
+            owner.recorder.enqueue(description.entry());
+        }
         let (positions, has_positions) =
             self.filler.as_mut().map(|filler| filler.take_positions(is_lost)).unwrap_or_default();
         if let Some(positions) = positions {
@@ -380,6 +395,14 @@ impl WriterStream {
         self.with_filler(now, |filler, context| filler.recalled(stored, history.is_compacted, context));
     }
 
+    /// Notes the result of a request to the provider, which may ask for a pause.
+    pub(crate) fn note_pause(&mut self, error: Option<&FetchError>, now: Now) {
+        if let Some(FetchError { reason, retry_after_ms: Some(pause_ms), .. }) = error {
+            let until_ms = now.wall_ms().saturating_add(*pause_ms);
+            self.history.pause = Some(RequestPause { until_ms, reason: reason.clone() });
+        }
+    }
+
     fn update_history_status(&mut self, now: Now) {
         let through_ms = self.complete_through_ms(now);
         let StreamPhase::Owner(owner) = &self.phase else { return };
@@ -398,6 +421,8 @@ impl WriterStream {
             oldest_gap_ms: open.iter().map(|gap| gap.from_ms).min(),
             interrupted_since_ms: through_ms.filter(|_| owner.recorder.part.interrupted),
             fill,
+            books: self.holds.books.as_ref().map(|books| books.status()).unwrap_or_default(),
+            pause: self.history.pause.clone().filter(|it| now.wall_ms().saturating_sub(PAUSE_SHOWN_MS) < it.until_ms),
             checkpoint_problem: owner.recorder.problem.clone(),
             clock_ahead_ms: self.reporter.clock.ahead_ms(now).unwrap_or(0) / 1_000 * 1_000,
         });

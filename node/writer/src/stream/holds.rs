@@ -3,16 +3,22 @@
 //! The request for a book holds its symbol, and a further connection holds all symbols. Only the owner's connection is held by
 //! symbol. The other traffic, which is the marks and the other subscription, is deferred until the holds that began before it have
 //! ended. So a mark never passes a held update, and the other subscription cannot supply one before its snapshot is written.
+//! `other_side` has the case in which only the other subscription works.
+
+mod other_side;
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use twinfeed_dedup::Side;
 
 use super::{WriterStream, phase::StreamPhase};
 use crate::{
     NodeId,
+    completeness::GapCause,
     fill::FetchError,
     frame::{Frame, SubscriptionEvent},
+    history::GapRecord,
     io::{ConnectionSlot, Now, WriterOutput},
     relay::StandbyMessage,
     snapshots::{
@@ -26,6 +32,10 @@ const DEFERRED_MAX: usize = 10_000;
 /// Failures to fetch books are summarised in one event for this time.
 const REPORT_INTERVAL_MS: u64 = 30_000;
 const REFRESH_MS_MAX: u64 = 5_000;
+/// A failed refresh is repeated after this time at the latest.
+const REFRESH_RETRY_MS: u64 = 300_000;
+/// The refresh after a gap waits this long for the subscriptions to be aligned, and follows no other refresh sooner.
+const REFRESH_PAUSE_MS: u64 = 10_000;
 const REFRESH_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// The snapshots of a connection are taken as complete when none has arrived for this long.
 const COMPLETE_AFTER_MS: u64 = 200;
@@ -41,11 +51,15 @@ pub(crate) enum Traffic {
 #[derive(Debug, Default)]
 pub(super) struct Holds {
     pub(super) books: Option<Box<Books>>,
+    /// Set while the books follow the other subscription, to the sequence of the last record from before that.
+    follows_other_after: Option<u64>,
     refresh: Option<Box<Refresh>>,
     /// Each event with the first hold that it does not wait for.
     deferred: VecDeque<(u64, Traffic)>,
     /// When the last refresh ended, or the stream became eligible for one, and whether it failed.
     refreshed: Option<(u64, bool)>,
+    /// The Unix time at which the last gap ends, until a refresh has followed it.
+    gap_end_ms: Option<u64>,
     /// The first failure of a book that has not been reported, and the number of them.
     unreported: Option<(String, u64)>,
     report_at_ms: u64,
@@ -72,6 +86,15 @@ impl Holds {
         }
     }
 
+    /// Makes new books or snapshots due, because a consumer discards its books at each report of a gap.
+    pub(super) fn gap_found(&mut self, gap: &GapRecord) {
+        self.books.iter_mut().for_each(|books| books.gap_found(gap));
+        // The rejected record may be a snapshot, and then the next one would be rejected too.
+        if gap.cause != GapCause::RecordRejected {
+            self.gap_end_ms = self.gap_end_ms.max(Some(gap.to_ms));
+        }
+    }
+
     /// Returns since when traffic has been held back.
     pub(super) fn since_ms(&self) -> Option<u64> {
         self.refresh.as_ref().map(|refresh| refresh.began_ms).or_else(|| self.books.as_ref()?.held_since_ms())
@@ -94,8 +117,12 @@ impl BookSink for Sink<'_> {
         matches!(&self.0.phase, StreamPhase::Owner(owner) if owner.knows(update))
     }
 
-    fn insert(&mut self, book: Frame) -> bool {
-        self.0.insert(book)
+    fn complete_through_ms(&self) -> Option<u64> {
+        self.0.as_owner()?.merge.complete_through_ms()
+    }
+
+    fn insert(&mut self, side: Side, book: Frame) -> bool {
+        !self.0.is_leaving && self.0.owner().is_some_and(|owner| owner.insert(side, book))
     }
 }
 
@@ -110,6 +137,9 @@ impl WriterStream {
         if self.holds.books.is_none() && self.holds.refresh.is_none() {
             return self.deliver(traffic, now);
         }
+        if self.holds.follows_other_after.is_some() && self.interrupts_other_side(&traffic) {
+            self.release_holds(now);
+        }
         let is_owner = matches!(self.phase, StreamPhase::Owner(_));
         match (traffic, &mut self.holds.books) {
             (Traffic::Fed(ConnectionSlot::Snapshots, event), _) => self.refresh_event(event, now),
@@ -120,7 +150,7 @@ impl WriterStream {
                 }
                 match books {
                     Some(books) if is_owner => frames = books.take(frames, now.ms()),
-                    Some(books) => books.observe(&frames),
+                    Some(books) => books.observe(&frames, now.ms()),
                     None => {}
                 }
                 self.deliver(
@@ -132,9 +162,13 @@ impl WriterStream {
                 books.iter_mut().for_each(|books| books.mark(mark));
                 self.holds.deferred.push_back((self.holds.numbers().1, traffic));
             }
-            (traffic @ Traffic::Fed(ConnectionSlot::Primary, SubscriptionEvent::Refused { .. }), _) => {
-                self.deliver(traffic, now)
-            }
+            (
+                traffic @ Traffic::Fed(
+                    ConnectionSlot::Primary,
+                    SubscriptionEvent::Refused { .. } | SubscriptionEvent::ConnectFailed { .. },
+                ),
+                _,
+            ) => self.deliver(traffic, now),
             (traffic @ Traffic::Fed(ConnectionSlot::Primary, _), _) => {
                 self.release_holds(now);
                 self.holds.books.iter_mut().for_each(|books| books.connection_changed());
@@ -150,11 +184,23 @@ impl WriterStream {
         if self.holds.deferred.len() > DEFERRED_MAX {
             return self.release_holds(now);
         }
-        if let Some(mut books) = self.holds.books.take() {
-            books.advance(&mut Sink(self, now), now.ms());
-            self.holds.books = Some(books);
+        if self.holds.follows_other_after.is_some() {
+            self.deliver_admitted(now);
+            while self.advance_books(now) {
+                self.deliver_admitted(now);
+            }
+        } else {
+            self.advance_books(now);
+            self.deliver_deferred(now);
         }
-        self.deliver_deferred(now);
+    }
+
+    /// Returns whether a hold has ended.
+    fn advance_books(&mut self, now: Now) -> bool {
+        let Some(mut books) = self.holds.books.take() else { return false };
+        let has_ended = books.advance(&mut Sink(self, now), now.ms());
+        self.holds.books = Some(books);
+        has_ended
     }
 
     fn deliver_deferred(&mut self, now: Now) {
@@ -171,6 +217,9 @@ impl WriterStream {
         self.end_refresh(Ok(Vec::new()), now);
         if let Some(mut books) = self.holds.books.take() {
             books.release(&mut Sink(self, now), now.ms());
+            if self.holds.follows_other_after.take().is_some() {
+                books.follow(Side::Own);
+            }
             self.holds.books = Some(books);
         }
         self.deliver_deferred(now);
@@ -187,10 +236,49 @@ impl WriterStream {
 
     /// Writes a message of another source directly after the owner's last frame. Returns false if that is not possible now.
     pub(crate) fn insert(&mut self, frame: Frame) -> bool {
-        !self.is_leaving && self.owner().is_some_and(|owner| owner.insert(frame))
+        !self.is_leaving && self.owner().is_some_and(|owner| owner.insert(Side::Own, frame))
+    }
+
+    pub(crate) fn book_turn(&mut self, result: Result<(), FetchError>, now: Now) {
+        self.note_pause(result.as_ref().err(), now);
+        let can_place = self.can_place_books();
+        self.holds.books.iter_mut().for_each(|books| books.turn_given(result.as_ref().copied(), can_place, now.ms()));
+        self.request_books(now);
+    }
+
+    fn can_place_books(&self) -> bool {
+        match self.holds.follows_other_after {
+            // The books learn of earlier updates only when those are committed.
+            Some(sequence) => self.as_owner().is_some_and(|owner| owner.merge.committed_through() >= sequence),
+            None => self.is_leading(),
+        }
+    }
+
+    fn request_books(&mut self, now: Now) {
+        let (stream, can_place) = (self.id(), self.can_place_books());
+        let Some(books) = &mut self.holds.books else { return };
+        while let Some((hold, symbol)) = books.next_request(now.ms()) {
+            self.outputs.push(WriterOutput::FetchBook { stream, hold, symbol });
+        }
+        if let Some(is_urgent) = can_place.then(|| books.wanted_turn(now.ms())).flatten() {
+            self.outputs.push(WriterOutput::AwaitBookTurn { stream, is_urgent });
+        }
+    }
+
+    /// Brings the list of valid books up to date that the standby gets with the ledger.
+    pub(super) fn hand_over_books(&mut self, now: Now) {
+        let (StreamPhase::Owner(owner), Some(books)) = (&mut self.phase, &mut self.holds.books) else { return };
+        let are_committed = owner.inserted_through <= owner.merge.committed_through();
+        if let Some(valid) =
+            books.next_handover(&owner.valid_books, are_committed, now).filter(|it| *it != owner.valid_books)
+        {
+            owner.valid_books = valid;
+            owner.books_revision += 1;
+        }
     }
 
     pub(crate) fn book_fetched(&mut self, hold: u64, result: Result<(u64, Frame), FetchError>, now: Now) {
+        self.note_pause(result.as_ref().err(), now);
         self.holds.books.iter_mut().for_each(|books| books.answered(hold, result.clone(), now.ms()));
         self.advance_holds(now);
     }
@@ -206,11 +294,10 @@ impl WriterStream {
         if self.holds.books.is_none() {
             return false;
         }
-        let (stream, is_leading) = (self.id(), self.is_leading());
+        self.choose_side(now);
+        self.request_books(now);
+        self.hand_over_books(now);
         let Holds { books: Some(books), unreported, report_at_ms, .. } = &mut self.holds else { return false };
-        while let Some((hold, symbol)) = is_leading.then(|| books.next_request(now.ms())).flatten() {
-            self.outputs.push(WriterOutput::FetchBook { stream, hold, symbol });
-        }
         let wants_ping = books.wants_ping();
         for why in books.take_failures() {
             unreported.get_or_insert((why, 0)).1 += 1;
@@ -220,6 +307,10 @@ impl WriterStream {
             let others = if count > 1 { format!("; {} more attempts have failed", count - 1) } else { String::new() };
             self.reporter
                 .snapshot_failed(format!("a book was not written, and will be fetched again: {why}{others}"), now);
+        }
+        if wants_ping && self.holds.follows_other_after.is_some() {
+            self.wants_marks = true;
+            self.owner().into_iter().for_each(|owner| owner.want_standby_mark(now.ms()));
         }
         self.advance_holds(now);
         wants_ping
@@ -231,8 +322,10 @@ impl WriterStream {
 
     pub(crate) fn is_refresh_due(&mut self, now: Now) -> bool {
         let Some(rules) = self.settings.refresh.as_ref().filter(|_| !self.is_refreshing()) else { return false };
-        let (at_ms, _) = *self.holds.refreshed.get_or_insert((now.ms(), false));
-        now.ms() >= at_ms + rules.interval_ms && self.is_leading()
+        let (at_ms, has_failed) = *self.holds.refreshed.get_or_insert((now.ms(), false));
+        let follows_gap = self.holds.gap_end_ms.is_some_and(|end_ms| now.wall_ms() > end_ms + REFRESH_PAUSE_MS);
+        let sooner_ms = follows_gap.then_some(REFRESH_PAUSE_MS).or(has_failed.then_some(REFRESH_RETRY_MS));
+        now.ms() >= at_ms + rules.interval_ms.min(sooner_ms.unwrap_or(u64::MAX)) && self.is_leading()
     }
 
     pub(crate) fn begin_refresh(&mut self, now: Now) {
@@ -263,10 +356,14 @@ impl WriterStream {
         let Some((refresh, rules)) = self.holds.refresh.as_ref().zip(self.settings.refresh.as_ref()) else { return };
         let is_overdue = now.ms() >= refresh.began_ms + REFRESH_MS_MAX || refresh.bytes >= REFRESH_BYTES_MAX;
         let placed = match refresh.last_snapshot_ms {
-            Some(at_ms) if is_overdue || now.ms() >= at_ms + COMPLETE_AFTER_MS => {
-                places(&refresh.further, &refresh.own, &rules.is_snapshot, &self.settings.identity)
-                    .map_err(|why| why.to_string())
-            }
+            Some(at_ms) if is_overdue || now.ms() >= at_ms + COMPLETE_AFTER_MS => places(
+                &refresh.further,
+                &refresh.own,
+                &rules.is_snapshot,
+                &self.settings.identity,
+                self.settings.symbol.as_ref(),
+            )
+            .map_err(|why| why.to_string()),
             _ => Err(format!("the connection was not subscribed within {} s", REFRESH_MS_MAX / 1_000)),
         };
         if placed.is_ok() || is_overdue {
@@ -292,6 +389,7 @@ impl WriterStream {
         self.take_own_frames(own.collect(), now);
         self.deliver_deferred(now);
         if !is_cancelled {
+            self.holds.gap_end_ms.take_if(|end_ms| *end_ms < now.wall_ms_at(refresh.began_ms));
             let had_failed =
                 self.holds.refreshed.replace((now.ms(), failure.is_some())).is_some_and(|(_, failed)| failed);
             if let Some(why) = failure.filter(|_| !had_failed) {

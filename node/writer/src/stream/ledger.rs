@@ -61,6 +61,11 @@ impl WriterStream {
 
     /// Returns the next ledger message for the other end of the relay.
     pub(crate) fn next_ledger_message(&mut self, now: Now) -> Option<Bytes> {
+        // A message that has a gap must not list the books from before it.
+        if self.holds.books.is_some() {
+            self.record_gaps();
+            self.hand_over_books(now);
+        }
         let through_ms = self
             .as_owner()
             .filter(|owner| owner.owes_ledger(&self.reporter.gaps))

@@ -70,11 +70,16 @@ impl LocalSecondary {
 
 impl WriterStream {
     pub(crate) fn handle_local_secondary_event(&mut self, event: SubscriptionEvent, now: Now) {
+        self.local_secondary.connection.iter_mut().for_each(|connection| connection.inbox.consumed());
+        self.apply_local_secondary_event(event, now);
+    }
+
+    /// Applies an event of the local secondary, or a part of one.
+    pub(super) fn apply_local_secondary_event(&mut self, event: SubscriptionEvent, now: Now) {
         let (StreamPhase::Owner(owner), Some(connection)) = (&mut self.phase, &mut self.local_secondary.connection)
         else {
             return;
         };
-        connection.inbox.consumed();
         self.reporter.local_secondary_event(&event, now);
         match event {
             SubscriptionEvent::Opened { subscription, .. } => {

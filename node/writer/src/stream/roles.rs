@@ -122,6 +122,7 @@ impl WriterStream {
                 unrecorded_since_ms: owner_ledger.unrecorded_since_ms,
                 unbroken_since_ms: owner_ledger.unbroken_since_ms,
                 is_seamless: redundant,
+                books: owner_ledger.books.filter(|_| redundant).unwrap_or_default(),
                 ..HistoryStart::default()
             }),
             ..InitPhase::new(epoch, retention, tail_from)

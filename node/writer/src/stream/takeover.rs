@@ -155,7 +155,7 @@ impl WriterStream {
         owner.duplicates_max = duplicates_max;
         owner.order = self.numbers.take();
         if let Some(order) = &mut owner.order {
-            order.configure(self.settings.order);
+            order.configure(&self.settings);
             order.fill_known(|fingerprint| owner.merge.knows(fingerprint));
         }
         owner.own_subscription(live, now.ms());

@@ -153,6 +153,7 @@ fn bounds(request: &ArchiveRequest, plan: &Plan) -> (u64, u64) {
     let block = |cursor: &Option<String>| cursor.as_ref().map(|text| text.parse::<u64>().expect("a block"));
     match &request.range {
         ArchiveRange::Numbers(from, to) => (*from, *to),
+        ArchiveRange::Latest => unreachable!("the rules do not offer it"),
         ArchiveRange::Window(window) if plan.access.addressing == Addressing::Cursor => {
             let from = block(&window.cursor).expect("a request by cursor has one");
             (from, block(&window.to_cursor).unwrap_or(from.saturating_add(plan.blocks_max)))

@@ -404,6 +404,9 @@ impl Cluster {
             WriterOutput::AskArchive { ticket, request, after_us, .. } => {
                 self.after(node, 10 + after_us / 1_000, NodeStep::AskArchive(ticket, request));
             }
+            WriterOutput::AwaitBookTurn { stream, .. } => {
+                self.after(node, 1, NodeStep::Give(WriterInput::BookTurn { stream, result: Ok(()) }));
+            }
             WriterOutput::FetchBook { hold, symbol, .. } => {
                 self.after(node, 10, NodeStep::FetchBook(hold, symbol_named(&symbol).expect("a listed symbol")));
             }

@@ -164,6 +164,7 @@ impl Plan {
                 digest: 1,
             }),
             refresh: None,
+            description: None,
         }
     }
 

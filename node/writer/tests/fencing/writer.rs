@@ -250,6 +250,7 @@ impl Writer {
             }
             // No simulated stream has marks, books, an archive or a checkpoint topic; `evidence_simulation` covers those.
             WriterOutput::Ping { .. }
+            | WriterOutput::AwaitBookTurn { .. }
             | WriterOutput::FetchBook { .. }
             | WriterOutput::AskArchive { .. }
             | WriterOutput::Scan { .. }
@@ -626,6 +627,7 @@ fn settings(actor: Actor, stream: StreamNo, since: u64, setup: &WriterSetup) -> 
         archive: None,
         books: None,
         refresh: None,
+        description: None,
     }
 }
 

@@ -176,6 +176,7 @@ impl Cluster {
             archive: None,
             books: None,
             refresh: None,
+            description: None,
         };
         self.nodes[node].writer = Some(Writer::with_streams([settings], self.prng.next()).with_marks());
         #[cfg(feature = "faults")]

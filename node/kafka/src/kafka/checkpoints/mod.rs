@@ -11,6 +11,6 @@ mod writing;
 
 pub use crate::coverage::{Coverage, CoverageRow, UnknownReason};
 pub use queries::{CoverageRequest, coverage, last_checkpoint, recall, scan};
-pub use store::record;
-pub use topic::topic_name;
+pub use store::{read, record};
+pub use topic::{parse_key, topic_name};
 pub use writing::Written;

@@ -17,10 +17,7 @@ use twinfeed_writer::{
 
 use super::store::{self, Store, Stores, no_thread, sentence};
 use crate::{
-    coverage::{
-        Coverage, CoverageRow, Evidence, PartitionHistory, Question, SHORT_RANGE_OFFSETS, SILENCE_MS, baseline,
-        written_ms,
-    },
+    coverage::{Coverage, Evidence, PartitionHistory, Question, SHORT_RANGE_OFFSETS, SILENCE_MS, baseline, written_ms},
     kafka::{
         blocking::{spawn, time_left},
         error::{Error, RequestTimer, rejected},
@@ -144,8 +141,8 @@ pub async fn coverage(options: Options, request: CoverageRequest, deadline: Inst
     loop {
         let start_ms = search_start_ms(&question, &history);
         history = tokio::select! {
-            rows = search_rows(options.clone(), &request, question.clone(), history, deadline) => {
-                return Ok(Coverage { rows: rows?, checkpoint_problem });
+            found = search_rows(options.clone(), &request, question.clone(), history, deadline) => {
+                return Ok(Coverage { checkpoint_problem, ..found? });
             }
             newer = history_beyond(&options, stream, &question, start_ms), if checkpoint_problem.is_none() => newer,
         };
@@ -177,7 +174,7 @@ async fn search_rows(
     question: Question,
     history: History,
     deadline: Instant,
-) -> Result<Vec<CoverageRow>, Error> {
+) -> Result<Coverage, Error> {
     let CoverageRequest { ref location, now_ms, has_gap_topic, .. } = *request;
     let scope = |since_ms| {
         let scope = location.since(since_ms, now_ms);
@@ -210,7 +207,7 @@ async fn search_rows(
                     }
                 };
             }
-            Ok(question.rows(history, &evidence, retained_ms))
+            Ok(Coverage { rows: question.rows(history, &evidence, retained_ms), checkpoint_problem: None, retained_ms })
         })
     })
     .await

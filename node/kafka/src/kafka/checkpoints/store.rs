@@ -112,7 +112,7 @@ pub(super) fn sentence(error: Error) -> String {
 }
 
 /// Reads a stream's records. A missing topic has none.
-pub(super) async fn read(options: &Options, stream: u64) -> Result<History, Error> {
+pub async fn read(options: &Options, stream: u64) -> Result<History, Error> {
     let (reply, answer) = oneshot::channel();
     drop(Store::of(options).reads().send(ReadRequest { options: options.clone(), stream, reply }));
     answer.await.unwrap_or_else(|_| Err(no_thread()))

@@ -41,7 +41,7 @@ pub(super) fn key(stream: u64, entry_key: &str) -> String {
 }
 
 /// Returns the stream and the entry's key.
-pub(super) fn parse_key(key: &[u8]) -> Option<(u64, &str)> {
+pub fn parse_key(key: &[u8]) -> Option<(u64, &str)> {
     let (stream, entry_key) = std::str::from_utf8(key).ok()?.split_once('/')?;
     Some((u64::from_str_radix(stream, 16).ok()?, entry_key))
 }

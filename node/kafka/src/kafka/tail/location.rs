@@ -6,6 +6,7 @@ use twinfeed_model::{
     calendar::TopicCalendar,
     spec::{ConnectorSpec, PartitionChoice, RecordPolicy},
 };
+use twinfeed_writer::history::Description;
 
 use crate::{
     coverage::LOOK_BACK_MS,
@@ -49,11 +50,31 @@ impl StreamLocation {
             connector: spec.name.clone(),
             target: Target { by_key: true, others, ..Target::new(&spec.topic.name, stream) },
             calendar: records.calendar().map(Arc::new),
-            choice: if records.has_keys() { PartitionChoice::Spread } else { without_key },
+            choice: if records.has_keys() || policy.keys_by_symbol { PartitionChoice::Spread } else { without_key },
             gap_topic: records.gap_topic.clone(),
             dead_letter_topic: records.dead_letters.as_ref().map(|letters| letters.topic.clone()),
             timestamp_ms_min: records.timestamp.is_none().then(|| created_at_ms.saturating_sub(CLOCK_MARGIN_MS)),
         }
+    }
+
+    /// Returns all partitions of these topics, for a reader that has the stream's description but not its configuration.
+    #[doc(hidden)]
+    pub fn described(description: &Description, stream: u64, topics: &[String]) -> Option<Self> {
+        let (topic, others) = topics.split_first()?;
+        let others =
+            others.iter().chain(&description.gap_topic).chain(&description.dead_letter_topic).cloned().collect();
+        Some(Self {
+            connector: description.connector.clone(),
+            target: Target { by_key: true, others, ..Target::new(topic, stream) },
+            calendar: None,
+            choice: PartitionChoice::Spread,
+            gap_topic: description.gap_topic.clone(),
+            dead_letter_topic: description.dead_letter_topic.clone(),
+            timestamp_ms_min: description
+                .time_fields
+                .is_empty()
+                .then(|| description.created_ms.saturating_sub(CLOCK_MARGIN_MS)),
+        })
     }
 
     pub(crate) fn stream(&self) -> u64 {

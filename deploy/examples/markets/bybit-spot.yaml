@@ -1,0 +1,60 @@
+# The trades and order books of all spot symbols of Bybit. Its API has only the last 60 trades, so a gap stays a gap.
+name: bybit-spot-trades
+config:
+  connector.class: io.conduktor.connect.websocket.WebSocketSourceConnector
+  websocket.url: wss://stream.bybit.com/v5/public/spot
+  kafka.topic: bybit-spot
+  twinfeed.market.name: bybit-spot
+  twinfeed.market.symbols.url: https://api.bybit.com/v5/market/instruments-info?category=spot
+  twinfeed.market.symbols.list: /result/list
+  twinfeed.market.symbols.field: /symbol
+  twinfeed.market.symbols.match: /status=Trading
+  twinfeed.market.symbols.per.connection: 100
+
+  # A message may subscribe to 10 topics.
+  twinfeed.symbols.subscribe: '{"op":"subscribe","args":{symbols}}'
+  twinfeed.symbols.per.message: 10
+  twinfeed.websocket.subscription.ack.match: /success=true && /op=subscribe
+  twinfeed.websocket.subscription.reject.match: /success=false
+  twinfeed.websocket.subscription.reject.action: skip
+  twinfeed.websocket.ping.message: '{"op":"ping"}'
+  twinfeed.websocket.ping.message.interval.ms: 20000
+  twinfeed.websocket.pong.match: /op=pong || /op=ping && /ret_msg=pong
+  twinfeed.symbol.key: true
+
+  twinfeed.symbols.items: '["publicTrade.{symbol}"]'
+  twinfeed.split: true
+  twinfeed.split.field: /data
+  twinfeed.symbol.field: /s
+  twinfeed.timestamp.field: /T
+  twinfeed.dedup.mode: distinct
+  twinfeed.dedup.fields.include: /s,/i
+---
+name: bybit-spot-books
+config:
+  connector.class: io.conduktor.connect.websocket.WebSocketSourceConnector
+  websocket.url: wss://stream.bybit.com/v5/public/spot
+  kafka.topic: bybit-spot
+  twinfeed.market.name: bybit-spot
+  twinfeed.market.symbols.url: https://api.bybit.com/v5/market/instruments-info?category=spot
+  twinfeed.market.symbols.list: /result/list
+  twinfeed.market.symbols.field: /symbol
+  twinfeed.market.symbols.match: /status=Trading
+  twinfeed.market.symbols.per.connection: 100
+
+  # A message may subscribe to 10 topics.
+  twinfeed.symbols.subscribe: '{"op":"subscribe","args":{symbols}}'
+  twinfeed.symbols.per.message: 10
+  twinfeed.websocket.subscription.ack.match: /success=true && /op=subscribe
+  twinfeed.websocket.subscription.reject.match: /success=false
+  twinfeed.websocket.subscription.reject.action: skip
+  twinfeed.websocket.ping.message: '{"op":"ping"}'
+  twinfeed.websocket.ping.message.interval.ms: 20000
+  twinfeed.websocket.pong.match: /op=pong || /op=ping && /ret_msg=pong
+  twinfeed.symbol.key: true
+
+  twinfeed.symbols.items: '["orderbook.50.{symbol}"]'
+  twinfeed.symbol.field: /data/s
+  twinfeed.timestamp.field: /ts
+  twinfeed.snapshot.match: /type=snapshot
+  twinfeed.snapshot.interval.ms: 3600000

@@ -1,0 +1,60 @@
+# The trades and order books of all spot pairs of Kraken.
+name: kraken-spot-trades
+config:
+  connector.class: io.conduktor.connect.websocket.WebSocketSourceConnector
+  websocket.url: wss://ws.kraken.com/v2
+  kafka.topic: kraken-spot
+  twinfeed.market.name: kraken-spot
+  # With assetVersion=1, the REST API names the pairs as the WebSocket does: BTC/USD, and not XXBTZUSD.
+  twinfeed.market.symbols.url: https://api.kraken.com/0/public/AssetPairs?assetVersion=1
+  twinfeed.market.symbols.list: /result
+  twinfeed.market.symbols.per.connection: 200
+
+  twinfeed.websocket.subscribe.after.match: /channel=status
+  twinfeed.websocket.subscription.ack.match: /method=subscribe && /success=true
+  twinfeed.websocket.subscription.reject.match: /success=false
+  twinfeed.websocket.subscription.reject.action: skip
+  twinfeed.websocket.ignore.match: /channel=heartbeat || /channel=status
+  twinfeed.symbol.key: true
+
+  twinfeed.symbols.subscribe: '{"method":"subscribe","params":{"channel":"trade","symbol":["{symbol}"],"snapshot":false},"req_id":{id}}'
+  twinfeed.split: true
+  twinfeed.split.field: /data
+  twinfeed.symbol.field: /symbol
+  twinfeed.timestamp.field: /timestamp
+  twinfeed.dedup.mode: sequence
+  twinfeed.dedup.sequence.field: /trade_id
+  twinfeed.dedup.sequence.by: /symbol
+
+  # The limit is one request a second. A filled trade has the archive's notation: strings for the price and the quantity, the first
+  # letters of the side and the order type, and the time in seconds.
+  twinfeed.host.weight.per.minute: 60
+  twinfeed.backfill.url: https://api.kraken.com/0/public/Trades?pair={symbol}&since={page}&assetVersion=1
+  twinfeed.backfill.list: /result/{symbol}
+  twinfeed.backfill.page.first: '{from_s}'
+  twinfeed.backfill.page.field: /result/last
+  twinfeed.backfill.message: '{"symbol":"{symbol}","side":{{/3}},"price":{{/0}},"qty":{{/1}},"ord_type":{{/4}},"trade_id":{{/6}},"timestamp":{{/2}}}'
+---
+name: kraken-spot-books
+config:
+  connector.class: io.conduktor.connect.websocket.WebSocketSourceConnector
+  websocket.url: wss://ws.kraken.com/v2
+  kafka.topic: kraken-spot
+  twinfeed.market.name: kraken-spot
+  # With assetVersion=1, the REST API names the pairs as the WebSocket does: BTC/USD, and not XXBTZUSD.
+  twinfeed.market.symbols.url: https://api.kraken.com/0/public/AssetPairs?assetVersion=1
+  twinfeed.market.symbols.list: /result
+  twinfeed.market.symbols.per.connection: 200
+
+  twinfeed.websocket.subscribe.after.match: /channel=status
+  twinfeed.websocket.subscription.ack.match: /method=subscribe && /success=true
+  twinfeed.websocket.subscription.reject.match: /success=false
+  twinfeed.websocket.subscription.reject.action: skip
+  twinfeed.websocket.ignore.match: /channel=heartbeat || /channel=status
+  twinfeed.symbol.key: true
+
+  twinfeed.symbols.subscribe: '{"method":"subscribe","params":{"channel":"book","symbol":["{symbol}"],"depth":100},"req_id":{id}}'
+  twinfeed.symbol.field: /data/0/symbol
+  twinfeed.timestamp.field: /data/0/timestamp
+  twinfeed.snapshot.match: /type=snapshot
+  twinfeed.snapshot.interval.ms: 3600000

@@ -1,0 +1,66 @@
+# The trades and order books of all spot instruments of OKX. Regional accounts use other hosts.
+name: okx-spot-trades
+config:
+  connector.class: io.conduktor.connect.websocket.WebSocketSourceConnector
+  websocket.url: wss://ws.okx.com/ws/v5/business
+  kafka.topic: okx-spot
+  twinfeed.market.name: okx-spot
+  twinfeed.market.symbols.url: https://www.okx.com/api/v5/public/instruments?instType=SPOT
+  twinfeed.market.symbols.list: /data
+  twinfeed.market.symbols.field: /instId
+  twinfeed.market.symbols.match: /state=live
+
+  twinfeed.websocket.subscription.ack.match: /event=subscribe
+  twinfeed.websocket.subscription.reject.match: /event=error
+  twinfeed.websocket.subscription.reject.action: skip
+  twinfeed.websocket.renew.match: /event=notice && /code=64008
+  twinfeed.websocket.ping.message: ping
+  twinfeed.websocket.ping.message.interval.ms: 20000
+  twinfeed.websocket.pong.match: =pong
+  twinfeed.symbol.key: true
+
+  # The channel trades-all has each trade by itself. A connection may subscribe 480 times in an hour.
+  twinfeed.market.symbols.per.connection: 200
+  twinfeed.symbols.subscribe: '{"op":"subscribe","args":[{"channel":"trades-all","instId":"{symbol}"}]}'
+  twinfeed.split: true
+  twinfeed.split.field: /data
+  twinfeed.symbol.field: /instId
+  twinfeed.timestamp.field: /ts
+  twinfeed.dedup.mode: sequence
+  twinfeed.dedup.sequence.field: /tradeId
+  twinfeed.dedup.sequence.by: /instId
+
+  # The limit is 20 requests in two seconds. So short a time needs a wider margin for requests that arrive unevenly.
+  twinfeed.host.weight.per.minute: 480
+  twinfeed.backfill.url: https://www.okx.com/api/v5/market/history-trades?instId={channel}&after={to_exclusive}
+  twinfeed.backfill.latest.url: https://www.okx.com/api/v5/market/history-trades?instId={channel}
+  twinfeed.backfill.success.match: /code=0
+  twinfeed.backfill.list: /data
+---
+name: okx-spot-books
+config:
+  connector.class: io.conduktor.connect.websocket.WebSocketSourceConnector
+  websocket.url: wss://ws.okx.com/ws/v5/public
+  kafka.topic: okx-spot
+  twinfeed.market.name: okx-spot
+  twinfeed.market.symbols.url: https://www.okx.com/api/v5/public/instruments?instType=SPOT
+  twinfeed.market.symbols.list: /data
+  twinfeed.market.symbols.field: /instId
+  twinfeed.market.symbols.match: /state=live
+
+  twinfeed.websocket.subscription.ack.match: /event=subscribe
+  twinfeed.websocket.subscription.reject.match: /event=error
+  twinfeed.websocket.subscription.reject.action: skip
+  twinfeed.websocket.renew.match: /event=notice && /code=64008
+  twinfeed.websocket.ping.message: ping
+  twinfeed.websocket.ping.message.interval.ms: 20000
+  twinfeed.websocket.pong.match: =pong
+  twinfeed.symbol.key: true
+
+  # OKX recommends fewer than 30 books on a connection.
+  twinfeed.market.symbols.per.connection: 25
+  twinfeed.symbols.subscribe: '{"op":"subscribe","args":[{"channel":"books","instId":"{symbol}"}]}'
+  twinfeed.symbol.field: /arg/instId
+  twinfeed.timestamp.field: /data/0/ts
+  twinfeed.snapshot.match: /action=snapshot
+  twinfeed.snapshot.interval.ms: 3600000
