@@ -4,6 +4,7 @@
 
 mod broker;
 mod cluster;
+mod exports;
 mod market;
 mod providers;
 mod servers;

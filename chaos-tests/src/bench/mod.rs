@@ -7,6 +7,8 @@
 mod baseline;
 mod cpu;
 pub mod databases;
+#[doc(hidden)]
+pub mod export;
 mod features;
 mod feed;
 mod figure;

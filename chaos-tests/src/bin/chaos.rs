@@ -119,6 +119,12 @@ enum Command {
     },
     /// Benchmark checkpoints and `wsctl connector coverage` in a cluster of 1,000 streams.
     BenchCoverage,
+    /// Benchmark `twinfeed export` beside kcat and gzip.
+    BenchExport {
+        /// The records of the smaller topic. The larger one has ten times as many.
+        #[arg(long, default_value_t = 500_000)]
+        records: u64,
+    },
     /// Compare throughput and latency with the older release in TWINFEED_BIN_TWINFEED_OLD.
     Compare {
         /// Number of measurements per build. A pair takes about a minute.
@@ -158,6 +164,7 @@ fn main() -> Result<ExitCode> {
         Some(Command::BenchDatabases { rows, rounds }) => {
             bench::databases::run(rows, rounds.into()).map(|()| ExitCode::SUCCESS)
         }
+        Some(Command::BenchExport { records }) => bench::export::run(records).map(|()| ExitCode::SUCCESS),
         Some(Command::BenchCoverage) => bench::run_coverage().map(|()| ExitCode::SUCCESS),
         Some(Command::Compare { slow_streams: true, .. }) => {
             bench::paired::run_slow_streams().map(|()| ExitCode::SUCCESS)

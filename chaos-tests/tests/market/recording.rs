@@ -62,6 +62,8 @@ impl Recording {
             ("page-size", size.page_size),
         ]);
         let mut keys = BTreeMap::from_iter(DEFINITION.lines().filter_map(|line| line.split_once('=')));
+        // Without a common budget, the connectors exceed the venue's limit and must obey its Retry-After.
+        keys.remove("twinfeed.host.weight.per.minute");
         let own = [
             ("kafka.topic", topic.clone()),
             ("twinfeed.market.symbols.per.connection", size.per_connection.to_string()),

@@ -1,5 +1,5 @@
 //! Replays captures of real order books on two connections while the owner is killed. After every record, a book that is
-//! rebuilt from the topic must equal the one that is rebuilt from the capture alone.
+//! rebuilt from the topic, or from its export, must equal the one that is rebuilt from the capture alone.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,9 +11,12 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::providers::{
-    provider::{Provider, parameter},
-    stream::Stream,
+use crate::{
+    exports::readers::{export, rows},
+    providers::{
+        provider::{Provider, parameter},
+        stream::Stream,
+    },
 };
 
 /// The quantity by side and price.
@@ -207,18 +210,24 @@ fn replay_with_kills(format: Format) {
         stream.values().iter().filter(|it| !it.contains(r#""snapshot":"#)).count() >= sent
     });
     assert_eq!(stream.events("gap"), [""; 0]);
-    check(&capture, &stream);
+    println!("failures: {:?}", stream.events("snapshot.failed"));
+    let records = stream.records().into_iter();
+    check(&capture, records.map(|it| (it.headers.iter().any(|(key, _)| key == "tf.snapshot"), it.value)).collect());
+    export(&stream.cluster, &format!("{} -o books.parquet", stream.name), 0);
+    let rows = rows(&stream.cluster, "books.parquet");
+    check(&capture, rows.iter().map(|it| (it["kind"] == "snapshot", it["payload"].as_str().unwrap().into())).collect());
 }
 
-fn check(capture: &Capture, stream: &Stream) {
+/// Takes each value with whether it is a snapshot.
+fn check(capture: &Capture, values: Vec<(bool, Vec<u8>)>) {
     let format = &capture.format;
     let mut books: BTreeMap<String, Book> = BTreeMap::new();
     let mut last_updates: BTreeMap<String, u64> = BTreeMap::new();
     let mut messages = Vec::new();
     let mut snapshots = 0;
-    for record in stream.records() {
-        let message: Value = serde_json::from_slice(&record.value).unwrap();
-        if record.headers.iter().any(|(key, _)| key == "tf.snapshot") {
+    for (is_snapshot, value) in values {
+        let message: Value = serde_json::from_slice(&value).unwrap();
+        if is_snapshot {
             let symbol = message["symbol"].as_str().unwrap();
             let book = format.book(&message["snapshot"]);
             assert!(last_updates.get(symbol) <= Some(&book.number), "{symbol}: the book {} is too late", book.number);
@@ -241,7 +250,7 @@ fn check(capture: &Capture, stream: &Stream) {
                 );
             }
         }
-        messages.push(String::from_utf8(record.value).unwrap());
+        messages.push(String::from_utf8(value).unwrap());
     }
     let mut sent: Vec<String> = capture.messages.iter().map(|(_, text)| text.clone()).collect();
     sent.sort();
@@ -249,12 +258,7 @@ fn check(capture: &Capture, stream: &Stream) {
     assert!(sent == messages, "{} messages were sent, and {} written", sent.len(), messages.len());
     assert_eq!(books.keys().collect::<BTreeSet<_>>(), capture.snapshots.keys().collect());
     assert!(snapshots > 2 * books.len(), "only {snapshots} books");
-    println!(
-        "{}: {} messages, {snapshots} books, failures: {:?}",
-        format.name,
-        sent.len(),
-        stream.events("snapshot.failed")
-    );
+    println!("{}: {} messages, {snapshots} books", format.name, sent.len());
 }
 
 #[test]

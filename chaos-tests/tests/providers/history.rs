@@ -53,7 +53,7 @@ pub(crate) fn write_as_neighbour(cluster: &TestCluster, topic: &str, count: i64)
 }
 
 /// Removes all records of a partition, as retention does.
-fn remove_records(cluster: &TestCluster, topic: &str, partition: i32) {
+pub(crate) fn remove_records(cluster: &TestCluster, topic: &str, partition: i32) {
     let admin: AdminClient<DefaultClientContext> = client(cluster).create().unwrap();
     let mut before = TopicPartitionList::new();
     before.add_partition_offset(topic, partition, Offset::End).unwrap();

@@ -26,12 +26,13 @@ const BUSY_SYMBOLS: usize = 12;
 
 /// Binance's archive, which has no upper bound but the number of trades.
 fn historical_trades(target: &str, published: Vec<Published>) -> Response {
-    let from: u64 = parameter(target, "fromId").parse().unwrap();
+    let from: Option<u64> = target.contains("fromId").then(|| parameter(target, "fromId").parse().unwrap());
     let trades = published.iter().map(Published::json);
-    let trades = trades.filter(|it| it["s"] == parameter(target, "symbol") && it["t"].as_u64() >= Some(from));
+    let trades = trades.filter(|it| it["s"] == parameter(target, "symbol") && it["t"].as_u64() >= from);
+    let older = if from.is_some() { 0 } else { trades.clone().count().saturating_sub(1_000) };
     let item =
         |it: Value| json!({"id": it["t"], "price": it["p"], "qty": it["q"], "time": it["T"], "isBuyerMaker": it["m"]});
-    ("200 OK", Value::from_iter(trades.take(1_000).map(item)).to_string())
+    ("200 OK", Value::from_iter(trades.skip(older).take(1_000).map(item)).to_string())
 }
 
 fn binance(cluster: &TestCluster, name: &str) -> Recorded {

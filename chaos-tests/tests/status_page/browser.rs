@@ -135,9 +135,10 @@ impl Browser {
             .with_context(|| format!("no clickable control is named `{name}`"))
     }
 
-    /// Types into the field of this name.
+    /// Replaces the text in the field of this name.
     pub(crate) fn fill(&mut self, name: &str, text: &str) -> Result<()> {
         self.press(name)?;
+        self.evaluate("document.activeElement.select()")?;
         self.call("Input.insertText", json!({"text": text})).map(drop)
     }
 

@@ -7,6 +7,7 @@
 
 mod browser;
 mod controls;
+mod markets;
 mod tasks;
 
 use std::{
@@ -43,7 +44,7 @@ const OTHERS: [(&str, usize); 7] = [
 ];
 const RATES: [u64; 2] = [250, 15];
 
-const DESK: Screen = Screen { width: 1200, height: 660, is_dark: false };
+const DESK: Screen = Screen { width: 1200, height: 720, is_dark: false };
 const NIGHT: Screen = Screen { is_dark: true, ..DESK };
 const PHONE: Screen = Screen { width: 390, height: 844, is_dark: false };
 
@@ -66,7 +67,7 @@ impl PageFixture {
     fn begin() -> Result<Self> {
         let cluster = TestCluster::start(3);
         let feed = |rate| {
-            let options = FeedOptions { rate: Some(rate), ..FeedOptions::default() };
+            let options = FeedOptions { rate: Some(rate), repeats: 0.0, ..FeedOptions::default() };
             Feed::start(cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &options)
         };
         let feeds: Vec<Feed> = RATES.into_iter().map(feed).collect::<Result<_>>()?;
@@ -227,7 +228,6 @@ impl PageFixture {
         self.browser.press("Resume")?;
         self.browser.press("Resume")?;
         self.browser.read("One node may fail without data loss.")?;
-        self.picture("stream.png")?;
         self.check_accessibility("a stream", &[DESK, PHONE])?;
         self.expect_only_errors("")
     }
@@ -340,5 +340,7 @@ pub(crate) fn trials() -> Vec<Trial> {
     let measurement = Trial::test("status_page::a_thousand_streams_are_shown_within_a_second", || {
         a_thousand_streams_are_shown_within_a_second().map_err(|error| format!("{error:#}").into())
     });
-    vec![trial, crowded.with_ignored_flag(true), measurement.with_ignored_flag(true)]
+    let name = "status_page::a_user_finds_and_fills_the_gap_of_a_market";
+    let market = Tier::Full.trial(name, missing, || PageFixture::begin()?.operates_a_market());
+    vec![trial, market, crowded.with_ignored_flag(true), measurement.with_ignored_flag(true)]
 }

@@ -10,7 +10,7 @@ use super::{DESK, OTHERS, PHONE, PageFixture};
 
 const SINK: &str = "funding-db";
 /// Markup in a value, which must stay text.
-const MARKUP: &str = "<img src=x onerror=alert(1)>";
+pub(super) const MARKUP: &str = "<img src=x onerror=alert(1)>";
 
 impl PageFixture {
     pub(super) fn operates_a_sink(&mut self) -> Result<()> {
@@ -79,17 +79,13 @@ impl PageFixture {
         self.browser.press("All connectors")?;
         self.browser.wait("/waiting since .*JdbcSink\\s+funding/s.test(document.querySelector('.tasks').innerText)")?;
         self.check_accessibility("the table of tasks", &[DESK, PHONE])?;
-        self.picture("overview.png")?;
         self.browser.press(SINK)
     }
 
-    /// Sets keys in the text of the open editor, as typing would.
+    /// Replaces the other keys in the open form.
     fn type_keys(&mut self, keys: &serde_json::Value) -> Result<()> {
-        let script = format!(
-            "((text) => {{ text.value = JSON.stringify({{ ...JSON.parse(text.value), ...{keys} }}, null, 2); \
-             return text.dispatchEvent(new Event('input')); }})(document.querySelector('dialog textarea'))"
-        );
-        self.browser.evaluate(&script).map(drop)
+        let lines = keys.as_object().unwrap().iter().map(|(key, value)| format!("{key}={}\n", value.as_str().unwrap()));
+        self.browser.fill("Other keys", &lines.collect::<String>())
     }
 
     fn edits_the_sink(&mut self) -> Result<()> {

@@ -6,6 +6,7 @@
 //! A block tagged `file=NAME` is saved under that name before its page runs.
 
 mod machines;
+mod one_node;
 mod page;
 mod shape;
 mod words;
@@ -212,10 +213,14 @@ fn every_command_does_what_its_page_says() {
     for page in std::iter::once(readme).chain(others).filter(wanted).filter(|page| page.blocks.iter().any(Block::runs))
     {
         machines.begin(page).unwrap();
-        for block in page.blocks.iter().filter(|block| block.runs()) {
+        for block in page.blocks.iter().filter(|block| block.runs() && !one_node::runs(page, block)) {
             let outcomes = match block.language.as_str() {
                 "python" => vec![(block.line, reads_a_header(block, machines.kafka()))],
-                _ => block.steps().into_iter().map(|step| (step.line, follow(&mut machines, &step))).collect(),
+                _ => block
+                    .steps()
+                    .into_iter()
+                    .map(|step| (step.line, follow(|command| machines.type_in(command), &step)))
+                    .collect(),
             };
             for (line, outcome) in outcomes {
                 problems.extend(outcome.err().map(|why| format!("{}:{line}: {why:#}", page.name)));
@@ -226,10 +231,10 @@ fn every_command_does_what_its_page_says() {
     fail_with(&problems);
 }
 
-fn follow(machines: &mut Machines, step: &Step) -> Result<()> {
+fn follow(type_in: impl FnOnce(&str) -> Result<(i32, String)>, step: &Step) -> Result<()> {
     let Step { command, shown, .. } = step;
     eprintln!("$ {command}");
-    let (code, printed) = machines.type_in(command).with_context(|| format!("`{command}`"))?;
+    let (code, printed) = type_in(command).with_context(|| format!("`{command}`"))?;
     let wanted = match command.split_once("# exit ") {
         Some((_, code)) => code.split(' ').next().unwrap_or_default().parse().context("an exit code")?,
         None => 0,

@@ -1,0 +1,88 @@
+//! An imitated exchange, and the market that records it.
+
+use std::{ops::Range, time::Duration};
+
+use serde_json::{Value, json};
+use twinfeed_chaos::{
+    harness::{Process, http},
+    testing::{TestCluster, unique},
+};
+
+use super::readers::{export, python, time};
+
+pub(super) struct Exchange {
+    /// That of the market and its topic.
+    pub(super) name: String,
+    pub(super) address: String,
+    pub(super) recipe: String,
+    process: Process,
+}
+
+impl Exchange {
+    /// `arguments` are those of `exchange/main.py`.
+    pub(super) fn start(cluster: &TestCluster, arguments: &str) -> Self {
+        let recipe = format!("{}-spot", arguments.split(' ').next().unwrap());
+        let name = unique(&recipe);
+        let mut process = Process::start(&name, cluster.dir(), python("main.py").args(arguments.split(' '))).unwrap();
+        Self { name, address: process.stdout_line("").unwrap(), recipe, process }
+    }
+
+    /// Applies the built-in recipe under this market's name, with the imitation in place of every host.
+    pub(super) fn apply(&self, cluster: &TestCluster, keys: &[(&str, &str)]) {
+        let (_, shown) = cluster.wsctl("n1", None, &format!("recipe show {} -o json", self.recipe)).unwrap();
+        let mut definitions: Vec<Value> = serde_json::from_str(&shown.replace(&self.recipe, &self.name)).unwrap();
+        for definition in &mut definitions {
+            let config = definition["config"].as_object_mut().unwrap();
+            for (_, url) in config.iter_mut().filter(|(key, _)| key.ends_with(".url")) {
+                let (scheme, rest) = url.as_str().unwrap().split_once("s://").unwrap();
+                *url = format!("{scheme}://{}{}", self.address, &rest[rest.find('/').unwrap_or(rest.len())..]).into();
+            }
+            config.extend(keys.iter().map(|(key, value)| ((*key).to_owned(), json!(value))));
+        }
+        std::fs::write(cluster.dir().join(format!("{}.json", self.name)), json!(definitions).to_string()).unwrap();
+        let (code, printed) = cluster.wsctl("n1", None, &format!("apply -f {}.json", self.name)).unwrap();
+        assert!(code == 0 && !printed.contains("warning"), "{printed}");
+    }
+
+    pub(super) fn control(&self, command: &str) -> Value {
+        let path = format!("/control/{command}");
+        let response =
+            http::send(&self.address, &http::Request { method: "POST", ..http::Request::get(&path) }).unwrap();
+        assert_eq!(response.status, 200, "{} {command}: {}", self.name, self.process.log_tail());
+        response.body
+    }
+
+    /// Returns the number of requests for `books` or `trades`.
+    pub(super) fn requests(&self, kind: &str) -> u64 {
+        self.control("state")["requests"][kind].as_u64().unwrap_or(0)
+    }
+
+    /// Returns the lines of `wsctl status` about this market.
+    pub(super) fn status(&self, cluster: &TestCluster) -> String {
+        let (_, printed) = cluster.wsctl("n1", None, "status").unwrap();
+        Vec::from_iter(printed.lines().filter(|line| line.contains(&self.name))).join("\n")
+    }
+
+    /// Waits until `coverage --strict` passes for the connectors whose names go on with `pattern`.
+    pub(super) fn wait_covered(&self, cluster: &TestCluster, pattern: &str, period: &Range<u64>) {
+        let command = format!("connector coverage {}{pattern} --strict {}", self.name, bounds(period));
+        cluster.wait_until(&command, || {
+            std::thread::sleep(Duration::from_secs(1));
+            cluster.wsctl("n1", None, &command).unwrap().0 == 0
+        });
+    }
+
+    /// Exports a period, expecting this exit code, and has the exchange check the file. Returns what it has counted.
+    pub(super) fn audit(&self, cluster: &TestCluster, period: &Range<u64>, extension: &str, code: i32) -> Value {
+        let file = cluster.dir().join(format!("{}-{}.{extension}", self.name, period.end));
+        export(cluster, &format!("{} {} --books -o {}", self.name, bounds(period), file.display()), code);
+        let audit = self.control(&format!("audit?file={}", file.display()));
+        assert_eq!(audit["faults"], json!([]), "{}: {audit:#}", self.name);
+        println!("{}: {audit} after {}", self.name, self.control("state"));
+        audit
+    }
+}
+
+fn bounds(period: &Range<u64>) -> String {
+    format!("--from {} --to {}", time(period.start), time(period.end))
+}

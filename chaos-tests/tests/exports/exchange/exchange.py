@@ -1,0 +1,182 @@
+"""The connections, the request limit and the controls of an imitated exchange. `formats.py` has each exchange's protocol."""
+
+import asyncio
+import collections
+import contextlib
+import itertools
+import json
+import random
+import time
+
+from aiohttp import WSMsgType, web
+from audit import audit
+from market import Symbol
+
+TICK_S = 0.1
+BAN_S = 120
+
+
+def compact(value):
+    return value if isinstance(value, str) else json.dumps(value, separators=(",", ":"))
+
+
+class Connection:
+    def __init__(self, request):
+        self.request = request
+        self.topics = set()
+        self.received = []
+        self.queue = asyncio.Queue()
+
+    def send(self, message):
+        self.queue.put_nowait(compact(message))
+
+
+class Exchange:
+    spelling = "{}USDT"
+    paths = ("/",)
+    # The weight that one address may use within a number of seconds, wherever they begin.
+    limit = (600, 60)
+    messages_per_second = None
+
+    def __init__(self, options):
+        self.options = options
+        self.random = random.Random(1)
+        names = [self.spelling.format(f"C{n:04}") for n in range(options.symbols)]
+        self.symbols = {name: Symbol(name, self.random, options.levels) for name in names}
+        self.connections = set()
+        self.accepts = lambda request: True
+        self.spent = collections.deque()
+        self.blocked_until = 0
+        self.requests = collections.Counter()
+        self.violations = []
+        # Each message as the topic must have it, with its trade or update.
+        self.sent = {}
+
+    async def run(self):
+        """Every `--busy-every`th symbol is busy. Half of the others have a message now and then, and half never."""
+        symbols = list(self.symbols.values())
+        for tick in itertools.count():
+            await asyncio.sleep(TICK_S)
+            rare = [self.random.choice(symbols[1::2])] if tick % 5 == 0 else []
+            for symbol in symbols[:: self.options.busy_every] + rare:
+                if self.random.random() < 0.5:
+                    self.publish_update(symbol, symbol.update())
+                else:
+                    trades = [symbol.trade() for _ in range(self.random.choice([1, 1, 2]))]
+                    items = [self.trade(symbol.name, trade) for trade in trades]
+                    self.sent.update(zip(map(compact, items), trades, strict=True))
+                    for message in self.trade_messages(symbol.name, items):
+                        self.publish(("trades", symbol.name), message)
+
+    def trade_messages(self, name, items):
+        return items
+
+    def publish_update(self, symbol, update):
+        message = compact(self.update(symbol.name, update))
+        self.sent[message] = update
+        self.publish(("book", symbol.name), message)
+
+    def publish(self, topic, message):
+        for connection in self.connections:
+            if topic in connection.topics:
+                connection.send(self.wrapped(connection, topic, compact(message)))
+
+    def wrapped(self, connection, topic, message):
+        return message
+
+    def greet(self, connection):
+        """Most exchanges wait for the client."""
+
+    async def socket(self, request):
+        socket, connection = web.WebSocketResponse(compress=False), Connection(request)
+        if not self.accepts(request):
+            raise web.HTTPServiceUnavailable()
+        await socket.prepare(request)
+
+        async def write():
+            with contextlib.suppress(ConnectionError):
+                while True:
+                    await socket.send_str(await connection.queue.get())
+
+        writing = asyncio.create_task(write())
+        self.connections.add(connection)
+        self.greet(connection)
+        try:
+            async for message in socket:
+                if message.type == WSMsgType.TEXT:
+                    now = time.monotonic()
+                    connection.received = [at for at in connection.received if at > now - 1] + [now]
+                    assert len(connection.received) <= (self.messages_per_second or float("inf")), "too many messages"
+                    self.answer(connection, json.loads(message.data) if message.data[0] == "{" else message.data)
+        except (AssertionError, KeyError) as error:
+            self.violations.append(f"{error!r} in a message")
+        finally:
+            self.connections.discard(connection)
+            writing.cancel()
+        return socket
+
+    def spend(self, kind, weight=1):
+        """A request over the limit gets 429, and one that ignores its Retry-After gets the address banned."""
+        self.requests[kind] += 1
+        if self.options.forbidden and kind != "symbols":
+            raise web.HTTPForbidden()
+        now, seconds = time.monotonic(), self.options.window or self.limit[1]
+        self.spent.append((now, weight))
+        while self.spent[0][0] <= now - seconds:
+            self.spent.popleft()
+        used = sum(weight for _, weight in self.spent)
+        self.requests["most weight"] = max(self.requests["most weight"], used)
+        if now < self.blocked_until or used > self.limit[0] * seconds / self.limit[1]:
+            status, pause = (418, BAN_S) if now < self.blocked_until else (429, seconds)
+            self.blocked_until = now + pause
+            self.violations.append(f"{status} for {kind} at a weight of {used}")
+            refusal = web.HTTPTooManyRequests(headers={"Retry-After": str(pause)}, text='{"code":-1003,"msg":"Too much request weight"}')
+            refusal.set_status(status)
+            raise refusal
+
+    def endpoint(self, answer):
+        async def handle(request):
+            if not self.accepts(request) and not self.connections:
+                raise web.HTTPServiceUnavailable()
+            try:
+                response = web.json_response(answer({**request.query, **request.match_info}), dumps=compact)
+            except (AssertionError, KeyError, ValueError) as error:
+                self.violations.append(f"{error!r} in {request.path_qs}")
+                raise web.HTTPBadRequest() from error
+            response.enable_compression()
+            return response
+
+        return handle
+
+    async def control(self, request):
+        match request.match_info["command"]:
+            case "down":
+                self.accepts = lambda request: False
+                for connection in self.connections:
+                    if connection.request.transport:
+                        connection.request.transport.abort()
+            case "up":
+                self.accepts = lambda request: True
+            case "up-for-secondary":
+                self.accepts = lambda request: "secondary" in request.query
+            case "allow":
+                self.options.forbidden = False
+            case "restart-numbers":
+                for symbol in self.symbols.values():
+                    symbol.number = 1
+            case "crash":
+                symbol = next(iter(self.symbols.values()))
+                self.publish_update(symbol, symbol.update([[price, "0"] for price, _ in symbol.levels(1100)]))
+            case "audit":
+                return web.json_response(await asyncio.to_thread(audit, self, request.query["file"]))
+        return web.json_response({"requests": self.requests, "violations": self.violations[:10]})
+
+    async def listen(self):
+        application = web.Application()
+        application.add_routes([web.get(path, self.socket) for path in self.paths])
+        application.add_routes([web.get(path, self.endpoint(answer)) for path, answer in self.endpoints().items()])
+        application.add_routes([web.post("/control/{command}", self.control)])
+        runner = web.AppRunner(application, access_log=None)
+        await runner.setup()
+        await web.TCPSite(runner, "127.0.0.1", 0).start()
+        return runner.addresses[0][1]

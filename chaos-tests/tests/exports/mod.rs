@@ -1,0 +1,8 @@
+//! From a recipe to a file: markets are recorded on real nodes, exported, and read by DuckDB and pyarrow. `exchange/` has imitations
+//! of five exchanges, which enforce their limits and compare a file with what they have sent.
+
+mod books;
+mod exchange;
+mod files;
+mod markets;
+pub(crate) mod readers;

@@ -1,0 +1,65 @@
+//! Runs `twinfeed export`, and the programs that read its files.
+
+use std::{
+    path::PathBuf,
+    process::Command,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use serde_json::Value;
+use twinfeed_chaos::{cache, harness::binary, testing::TestCluster};
+
+const PACKAGES: [&str; 4] = ["aiohttp==3.14.5", "duckdb==2.0.1", "duckdb-cli==2.0.1", "pyarrow==27.0.0"];
+
+/// Returns the directory of the Python packages. Their programs are in its `bin`.
+pub(crate) fn packages() -> PathBuf {
+    let directory = cache::filled(&PACKAGES.join("+"), |directory| {
+        let mut pip = Command::new("python3");
+        cache::run(pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory).args(PACKAGES))
+    });
+    directory.unwrap()
+}
+
+pub(super) fn python(script: &str) -> Command {
+    let mut python = Command::new("python3");
+    python.args(["-B", &format!("{}/tests/exports/exchange/{script}", env!("CARGO_MANIFEST_DIR"))]);
+    python.env("PYTHONPATH", packages());
+    python
+}
+
+pub(crate) fn time(at_ms: u64) -> String {
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string()
+}
+
+/// Returns `twinfeed export` in the cluster's directory.
+pub(super) fn command(cluster: &TestCluster, arguments: &str) -> Command {
+    let mut command = Command::new(binary("twinfeed").unwrap());
+    command.current_dir(cluster.dir()).args(["export", "--bootstrap", cluster.bootstrap()]).args(arguments.split(' '));
+    command
+}
+
+/// Returns what the command has printed.
+#[track_caller]
+pub(super) fn expect_code(command: &mut Command, code: i32) -> String {
+    let output = command.output().unwrap();
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{command:?}: {printed}");
+    printed
+}
+
+#[track_caller]
+pub(crate) fn export(cluster: &TestCluster, arguments: &str, code: i32) -> String {
+    expect_code(&mut command(cluster, arguments), code)
+}
+
+/// Returns the rows of a file in the cluster's directory, on which DuckDB, pyarrow and the manifest agree.
+#[track_caller]
+pub(crate) fn rows(cluster: &TestCluster, file: &str) -> Vec<Value> {
+    serde_json::from_str(&expect_code(python("read.py").arg(cluster.dir().join(file)), 0)).unwrap()
+}
+
+/// Waits until some time is known to be complete. A subscription counts only some seconds after it was made.
+pub(super) fn wait_started(cluster: &TestCluster, connector: &str) {
+    let coverage = || cluster.wsctl("n1", None, &format!("connector coverage {connector} -o json")).unwrap().1;
+    cluster.wait_until("a complete period", || coverage().contains("STATE_COMPLETE"));
+}
