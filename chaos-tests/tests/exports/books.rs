@@ -54,6 +54,10 @@ fn recover(cluster: &TestCluster, commands: &[&str]) {
     let exchange = create(cluster, "", &[]);
     cluster.wait_redundant(&exchange.name).unwrap();
     wait_books(cluster, &exchange, 0);
+    // The nodes must know a number of the quiet symbol, which a later book can fall short of.
+    exchange.control("update-all");
+    let is_quiet = |value: &[u8]| serde_json::from_slice::<Value>(value).unwrap()["s"] == "C0002USDT";
+    cluster.wait_until("the update", || cluster.records(&exchange.name).iter().any(|it| is_quiet(&it.value)));
     exchange.control("down");
     sleep_for(Duration::from_secs(3));
     let before = cluster.records(&exchange.name).len();

@@ -164,6 +164,9 @@ class Exchange:
             case "restart-numbers":
                 for symbol in self.symbols.values():
                     symbol.number = 1
+            case "update-all":
+                for symbol in self.symbols.values():
+                    self.publish_update(symbol, symbol.update([[price, "7"] for price, _ in symbol.levels(1)]))
             case "crash":
                 symbol = next(iter(self.symbols.values()))
                 self.publish_update(symbol, symbol.update([[price, "0"] for price, _ in symbol.levels(1100)]))
