@@ -13,6 +13,7 @@ use crate::{
 
 const PRODUCT: Product = Product { command, ready: "ready for connections", stop: Signal::TERM, end: Signal::KILL };
 static MYSQL: Product = Product { command: mysql_command, ..PRODUCT };
+static MYSQL_WITHOUT_TLS: Product = Product { command: mysql_without_tls, ..PRODUCT };
 static WITHOUT_TLS: Product = Product { command: command_without_tls, ..PRODUCT };
 
 /// Small files make the start quick. The log is written at each commit but not synced, which survives a crash of the process.
@@ -31,29 +32,35 @@ impl MariaDb {
     #[doc(hidden)]
     pub const PORT_VARIABLE: &str = "TWINFEED_TEST_MARIADB_PORT";
 
+    /// Returns whether MySQL takes MariaDB's place in this run.
+    #[doc(hidden)]
+    pub fn is_mysql() -> bool {
+        mysql_program("mysqld").is_some()
+    }
+
     pub fn start() -> Self {
-        Self::start_as(&PRODUCT, Workspace::create(PRODUCT.end))
+        Self::start_as([&PRODUCT, &MYSQL], Workspace::create(PRODUCT.end))
     }
 
     /// Starts a server that does not offer TLS.
     pub fn start_without_tls() -> Self {
-        Self::start_as(&WITHOUT_TLS, Workspace::create(PRODUCT.end))
+        Self::start_as([&WITHOUT_TLS, &MYSQL_WITHOUT_TLS], Workspace::create(PRODUCT.end))
     }
 
     /// Starts a server whose time zone is given in the POSIX form, such as `EST5`.
     pub fn start_in_zone(zone: &str) -> Self {
         let mut workspace = Workspace::create(PRODUCT.end);
         zone.clone_into(&mut workspace.zone);
-        Self::start_as(&PRODUCT, workspace)
+        Self::start_as([&PRODUCT, &MYSQL], workspace)
     }
 
-    fn start_as(product: &'static Product, workspace: Workspace) -> Self {
+    fn start_as([product, mysql]: [&'static Product; 2], workspace: Workspace) -> Self {
         let user = format!("CREATE USER IF NOT EXISTS {USER}@'%' IDENTIFIED BY '{PASSWORD}'");
         workspace.write("init.sql", &format!("{user};\nGRANT ALL ON *.* TO {USER}@'%' WITH GRANT OPTION;\n"));
         if let Some(mysqld) = mysql_program("mysqld") {
             let arguments = ["--no-defaults", "--initialize-insecure", &workspace.option("--datadir=", "data")];
             run(workspace.command(mysqld).args(arguments), "mysqld --initialize");
-            return Self(Server::start(&MYSQL, workspace));
+            return Self(Server::start(mysql, workspace));
         }
         let mut install = workspace.command(find_program("mariadb-install-db", []));
         install.args(["--no-defaults", &workspace.option("--datadir=", "data"), &workspace.option("--tmpdir=", "")]);
@@ -96,7 +103,7 @@ fn command(workspace: &Workspace, port: u16) -> Command {
 
 fn mysql_command(workspace: &Workspace, port: u16) -> Command {
     let mut command = server_command(mysql_program("mysqld").expect("MySQL is tested"), workspace, port);
-    command.args(["--mysqlx=0", "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0"]);
+    command.args(["--mysqlx=0", "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--max-allowed-packet=16M"]);
     command
 }
 
@@ -120,5 +127,11 @@ fn server_command(program: PathBuf, workspace: &Workspace, port: u16) -> Command
 fn command_without_tls(workspace: &Workspace, port: u16) -> Command {
     let mut command = command(workspace, port);
     command.arg("--skip-ssl");
+    command
+}
+
+fn mysql_without_tls(workspace: &Workspace, port: u16) -> Command {
+    let mut command = mysql_command(workspace, port);
+    command.arg("--tls-version=");
     command
 }

@@ -24,5 +24,7 @@ pub use context::{AllowedPaths, Host, TaskContext};
 pub use deprecated::{Class, Key, KeyReader};
 pub use error::TaskError;
 pub use sink::{Advance, Position, Rejected, Sink, SinkBatch, SinkRecord, SinkTask, TopicPartition};
+#[doc(hidden)]
+pub use source::TopicKey;
 pub use source::{JsonObject, Polled, Source, SourceOffset, SourceTask, Unreadable};
 pub use twinfeed_config::KeyKind;

@@ -17,6 +17,15 @@ pub struct SourceOffset {
     pub offset: JsonObject,
 }
 
+/// The key that names a source's topic, as its transforms see it.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+pub struct TopicKey {
+    pub key: &'static str,
+    /// The value is only the beginning of each topic's name.
+    pub is_prefix: bool,
+}
+
 /// A valid configuration of a source class.
 #[async_trait]
 pub trait Source: Send + Sync {
@@ -33,6 +42,11 @@ pub trait Source: Send + Sync {
     /// The reason why a task could not start from it.
     fn check_offset(&self, partition: &JsonObject, offset: Option<&JsonObject>) -> Result<(), String>;
 
+    #[doc(hidden)]
+    fn topic_key(&self) -> Option<TopicKey> {
+        None
+    }
+
     /// Opens a task that continues after `offsets`, which are those of all the connector's tasks.
     async fn open(&self, context: &TaskContext, offsets: &[SourceOffset]) -> Result<Box<dyn SourceTask>, TaskError>;
 }
@@ -43,6 +57,12 @@ pub trait SourceTask: Send {
     /// Returns the next records, a few MiB at most. It does not wait for new data, and every wait has a deadline. The loop
     /// may call it again before the previous batch is committed, and drops the task if that commit fails.
     async fn poll(&mut self) -> Result<Polled, TaskError>;
+
+    /// Returns the topics of the source partitions that the polls have found, if the configuration does not name them.
+    #[doc(hidden)]
+    fn topics(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// The result of one poll. Its records and offsets are committed in one Kafka transaction.

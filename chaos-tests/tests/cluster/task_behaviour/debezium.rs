@@ -85,3 +85,30 @@ fn the_copy_of_a_mysql_table_equals_it() {
         document, hex(raw) from t order by id";
     assert_copied(source, databases.each_ref(), databases[0].name(), &format!("2, {row}"), query);
 }
+
+#[test]
+#[ignore = "runs in `./dev test full`"]
+fn infinite_times_and_geometries_are_copied_in_every_precision_mode() {
+    let server = Postgres::start_with("wal_level = logical");
+    for mode in ["adaptive", "connect", "isostring", "nanoseconds"] {
+        println!("time.precision.mode={mode}");
+        let databases = [(); 2].map(|()| server.create_database());
+        for database in &databases {
+            database.sql(
+                "create extension postgis;
+                 create table t (id int primary key, name text, at timestamp, a timestamp, b timestamp(3), c timestamp(3),
+                    d timestamptz, e timestamptz, f date, g date, shape geometry, area geography)",
+            );
+        }
+        let row = format!(
+            "'', {} 'SRID=3857;POINT(1 2 3)', 'POLYGON((0 0,0 1,1 1,0 0))'",
+            "'infinity', '-infinity',".repeat(4)
+        );
+        databases[0].sql(&format!("insert into t values (1, {row})"));
+        let source = json!({
+            "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput",
+            "database.dbname": databases[0].name(), "slot.name": mode, "time.precision.mode": mode,
+        });
+        assert_copied(source, databases.each_ref(), "public", &format!("2, {row}"), "select * from t order by id");
+    }
+}

@@ -18,6 +18,17 @@ pub(crate) enum ErrorKind {
     Blocked,
 }
 
+/// What the database says about the cause of an error of the kind `Record`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// Any expression that the statement evaluates may have failed.
+    Unknown,
+    /// The name of a constraint or an index.
+    Constraint(String),
+    /// A text that mentions the columns concerned. It is empty if a trigger has refused the row on purpose.
+    Columns(String),
+}
+
 /// An error of a database or of the connection to it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -27,6 +38,7 @@ pub(crate) struct DbError {
     /// a violated not-null or foreign key constraint, and otherwise empty.
     pub(crate) code: String,
     pub(crate) message: String,
+    pub(crate) cause: Cause,
 }
 
 const GRANT: &str = "; grant the permission to the connector's database user";
@@ -50,7 +62,11 @@ const CLIENT_REMEDIES: [(&str, &str); 4] = [
 
 impl DbError {
     pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, code: String::new(), message: message.into() }
+        Self { kind, code: String::new(), message: message.into(), cause: Cause::Unknown }
+    }
+
+    fn of_server(kind: ErrorKind, code: impl ToString, message: String) -> Self {
+        Self { code: code.to_string(), ..Self::new(kind, message) }
     }
 
     /// Returns whether a column that must have a value got none.
@@ -102,7 +118,7 @@ impl DbError {
         match (Self::from(error), text) {
             (Self { kind: ErrorKind::Record, code, .. }, Some(text)) => {
                 let message = format!("{text} (SQLSTATE {code}); correct the parameters in connection.url");
-                Self { kind: ErrorKind::Blocked, code, message }
+                Self::of_server(ErrorKind::Blocked, code, message)
             }
             (error, _) => error,
         }
@@ -137,10 +153,16 @@ impl From<tokio_postgres::Error> for DbError {
             _ if is_exhausted => (ErrorKind::Blocked, ""),
             (_, "23514") if server.routine() == Some("ExecFindPartition") => {
                 let message = format!("{PARTITION} (table {}, SQLSTATE {code})", server.table().unwrap_or("unknown"));
-                return Self { kind: ErrorKind::Blocked, code: code.to_owned(), message };
+                return Self::of_server(ErrorKind::Blocked, code, message);
             }
             ("22" | "23" | "44", _) | (_, "21000" | "54000" | "54001") => {
-                return Self { kind: ErrorKind::Record, code: code.to_owned(), message: describe_postgres(server) };
+                let cause = match (server.constraint(), server.column()) {
+                    _ if server.routine() == Some("exec_stmt_raise") => Cause::Columns(String::new()),
+                    (Some(name), _) => Cause::Constraint(name.to_owned()),
+                    (None, None) if code.starts_with("22") => Cause::Unknown,
+                    (None, column) => Cause::Columns(column.unwrap_or_default().to_owned()),
+                };
+                return Self { cause, ..Self::of_server(ErrorKind::Record, code, describe_postgres(server)) };
             }
             ("40", _) | (_, "55P03") => (ErrorKind::Locked, ""),
             (_, "53100") => (ErrorKind::Blocked, SPACE),
@@ -150,7 +172,7 @@ impl From<tokio_postgres::Error> for DbError {
             (_, "42501") => (ErrorKind::Blocked, GRANT),
             _ => (ErrorKind::Blocked, ""),
         };
-        Self { kind, code: code.to_owned(), message: format!("{} (SQLSTATE {code}){advice}", server.message()) }
+        Self::of_server(kind, code, format!("{} (SQLSTATE {code}){advice}", server.message()))
     }
 }
 
@@ -200,14 +222,15 @@ impl From<mysql_async::Error> for DbError {
         let number = server.code;
         if let Some(text) = describe_mysql(server) {
             let message = format!("{text} (error {number})");
-            return Self { kind: ErrorKind::Record, code: number.to_string(), message };
+            return Self { cause: mysql_cause(server), ..Self::of_server(ErrorKind::Record, number, message) };
         }
         let (kind, advice) = match number {
             1020 | 1205 | 1213 | 3572 => (ErrorKind::Locked, ""),
             1021 | 1114 => (ErrorKind::Blocked, SPACE),
             1290 | 1792 | 1836 => (ErrorKind::Unavailable, WRITABLE),
             1044 | 1142 | 1143 | 1227 => (ErrorKind::Blocked, GRANT),
-            1045 | 1698 => (ErrorKind::Blocked, LOGIN),
+            // MySQL also answers an unknown user with 1524, for a plugin that it picks at random.
+            1045 | 1524 | 1698 => (ErrorKind::Blocked, LOGIN),
             1153 => (ErrorKind::Blocked, PACKET),
             1037 | 1040 | 1041 | 1053 | 1180 | 1203 | 1226 | 1317 | 1412 | 1615 | 1927 | 1969 | 3024 | 4031 => {
                 (ErrorKind::Unavailable, "")
@@ -221,7 +244,7 @@ impl From<mysql_async::Error> for DbError {
             1526 => PARTITION,
             _ => &server.message,
         };
-        Self { kind, code: number.to_string(), message: format!("{text} (error {number}){advice}") }
+        Self::of_server(kind, number, format!("{text} (error {number}){advice}"))
     }
 }
 
@@ -240,6 +263,21 @@ fn describe_mysql(error: &mysql_async::ServerError) -> Option<&str> {
         _ if error.state.starts_with("23") => "the row violates a constraint",
         _ => return None,
     })
+}
+
+/// MySQL names columns and constraints only in its message. A value that the message quotes comes before them.
+fn mysql_cause(error: &mysql_async::ServerError) -> Cause {
+    let quoted = || error.message.split(['\'', '`']);
+    let last_quoted = quoted().nth_back(1).unwrap_or_default().to_owned();
+    match (error.code, error.message.split_once("FOREIGN KEY")) {
+        (1062 | 1586 | 3819, _) => Cause::Constraint(last_quoted),
+        (4025, _) => Cause::Constraint(quoted().nth(1).unwrap_or_default().to_owned()),
+        (1452, Some((_, definition))) => Cause::Columns(definition.to_owned()),
+        (1644, _) => Cause::Columns(String::new()),
+        _ if error.message.to_lowercase().contains("column ") => Cause::Columns(last_quoted),
+        _ if error.state.starts_with("22") => Cause::Unknown,
+        _ => Cause::Columns(String::new()),
+    }
 }
 
 impl From<rusqlite::Error> for DbError {
@@ -268,7 +306,9 @@ impl From<rusqlite::Error> for DbError {
             rusqlite::Error::SqlInputError { msg, .. } => msg,
             other => other.to_string(),
         };
-        Self { kind, code: code.to_owned(), message: text + advice }
+        let columns = text.split_once("constraint failed: ").map_or("", |(_, columns)| columns);
+        let cause = if code == "23503" { Cause::Unknown } else { Cause::Columns(columns.to_owned()) };
+        Self { cause, ..Self::of_server(kind, code, text + advice) }
     }
 }
 

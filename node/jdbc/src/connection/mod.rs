@@ -18,7 +18,7 @@ mod url;
 mod watch;
 
 pub(crate) use dialect::Dialect;
-pub(crate) use error::{DbError, ErrorKind};
+pub(crate) use error::{Cause, DbError, ErrorKind};
 pub(crate) use mysql::MySql;
 pub(crate) use postgres::Postgres;
 pub(crate) use settings::{Access, Connection, KEYS, PREFIXES, Settings, TableType};

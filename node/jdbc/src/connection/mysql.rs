@@ -21,7 +21,7 @@ const STATEMENTS_MAX: usize = 16;
 const IS_WORKING: &str =
     "SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = ? AND NOT (COMMAND = 'Sleep' AND TIME >= 4)";
 
-/// A connection to MySQL or MariaDB. Its session uses UTC, so `TIMESTAMP` columns are read and written in UTC. An update
+/// A connection to MySQL or MariaDB. Its session starts in UTC, so that `TIMESTAMP` columns are unambiguous. An update
 /// counts the rows that it finds, not those that it changes. There is no handler for `LOCAL INFILE`.
 pub(crate) struct MySql {
     pub(crate) conn: Conn,

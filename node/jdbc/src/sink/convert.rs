@@ -63,6 +63,7 @@ impl Converter<'_> {
             (ColumnType::NumericAffinity(inner), _) => self.convert_plain(value, schema, inner),
             (ColumnType::Bits(_), _) => self.bits(value, schema),
             (ColumnType::Year, _) => self.year(value, schema),
+            (ColumnType::Geometry, _) if self.is(Dialect::Postgres) => self.text_of(value, schema),
             (ColumnType::Geometry, _) => self.bytes(value, schema),
             (
                 ColumnType::Text
@@ -265,9 +266,10 @@ impl Converter<'_> {
         let schema = schema.and_then(|schema| schema.values.as_deref());
         let mut buffer = String::new();
         let mut scratch = String::new();
+        let separator = if *element == ColumnType::Geometry { ":" } else { "," };
         self.text.push('{');
         for (at, item) in items.iter().enumerate() {
-            self.text.push_str(if at == 0 { "" } else { "," });
+            self.text.push_str(if at == 0 { "" } else { separator });
             if let Value::Array(inner) = item
                 && *element != ColumnType::Json
             {
@@ -328,8 +330,8 @@ impl Converter<'_> {
         let Some(moment) = self.moment(value, schema, to) else {
             return match (value, to) {
                 (Value::String(text), ColumnType::Time { .. }) if text.contains(':') => Ok(self.push(text)),
-                (Value::String(text), _) if is_postgres && ["infinity", "-infinity"].contains(&&**text) => {
-                    Ok(self.push(text))
+                (Value::String(text), _) if ["infinity", "-infinity"].contains(&&**text) => {
+                    is_postgres.then(|| self.push(text)).ok_or("is infinite, which only PostgreSQL can store")
                 }
                 _ => Err(NOT_A_TIME),
             };
@@ -362,7 +364,7 @@ impl Converter<'_> {
             self.text.push_str(if has_date { " " } else { "" });
             moment.write_time(if self.is(Dialect::Sqlite) { 9 } else { 6 }, self.text);
         }
-        // MySQL's session is in UTC.
+        // MySQL takes no offset, so its session adds its own to the time.
         self.text.push_str(if has_zone && is_postgres { "+00" } else { "" });
         self.text.push_str(if has_date && date.year < 1 { " BC" } else { "" });
         Ok(self.since(start))

@@ -74,6 +74,11 @@ pub(super) trait Database: Send {
     /// Writes a range of rows in the open transaction, as if one after another. An error may leave a part of them written.
     async fn write(&mut self, rows: &Arc<Rows>, range: Range<usize>) -> Result<(), DbError>;
 
+    /// Returns a text that mentions the columns of a table's constraint or unique index. It is empty if there is no such one.
+    async fn definition(&mut self, _table: &Table, _constraint: &str) -> Result<String, DbError> {
+        Ok(String::new())
+    }
+
     /// Returns whether the error of a write has ended the transaction, as an SQLite trigger can.
     async fn has_rolled_back(&mut self) -> Result<bool, DbError> {
         Ok(false)

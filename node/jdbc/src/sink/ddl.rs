@@ -126,8 +126,16 @@ fn column(field: &Field, input: &Input<'_>, config: &Config) -> Result<String, D
         return Err(unfit("contains a NUL character"));
     }
     // MySQL accepts a default for these types only as an expression.
-    let is_expression = config.dialect() == Dialect::MySql && matches!(kind, ColumnType::Text | ColumnType::Json);
-    Ok(if is_expression { format!("{name} DEFAULT ({literal})") } else { format!("{name} DEFAULT {literal}") })
+    if config.dialect() != Dialect::MySql || !matches!(kind, ColumnType::Text | ColumnType::Json) {
+        return Ok(format!("{name} DEFAULT {literal}"));
+    }
+    // It stores that with backslashes, and then cannot open the table in a session with NO_BACKSLASH_ESCAPES.
+    if text.contains(|letter: char| letter.is_control() || matches!(letter, '\'' | '\\')) {
+        let mut digits = String::new();
+        write_hex(text.as_bytes(), &mut digits);
+        return Ok(format!("{name} DEFAULT (CONVERT(UNHEX('{digits}') USING utf8mb4))"));
+    }
+    Ok(format!("{name} DEFAULT ({literal})"))
 }
 
 /// Returns a schema that suits a value, and the values that may follow it in the same field.

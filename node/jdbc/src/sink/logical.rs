@@ -9,6 +9,8 @@ use twinfeed_transform::data::{Decimal, Schema, Value};
 
 use super::{
     convert::Unfit,
+    infinity,
+    rows::write_hex,
     table::ColumnType,
     time::{Moment, write_date},
 };
@@ -17,9 +19,8 @@ use crate::connection::{Calendar, Dialect};
 const MILLIS: i64 = 1_000;
 const MICROS: i64 = 1_000_000;
 const NANOS: i64 = 1_000_000_000;
-/// How Debezium writes PostgreSQL's `infinity` and `-infinity`, in any unit.
-const INFINITY: i64 = 9_223_372_036_825_200_000;
-const NEGATIVE_INFINITY: i64 = -9_223_372_036_832_400_000;
+/// The flag in the type of an extended well-known binary form, which says that the reference system follows.
+const HAS_SYSTEM: u32 = 0x2000_0000;
 /// The time to convert a decimal grows with the square of its size. PostgreSQL's largest has fewer bytes.
 const DECIMAL_BYTES_MAX: usize = 64 << 10;
 const MALFORMED: Unfit = "does not have the form of its logical type";
@@ -85,6 +86,11 @@ pub(super) fn rewrite(
     column: &ColumnType,
     dialect: Dialect,
 ) -> Result<Option<Value>, Unfit> {
+    if matches!(column, ColumnType::Date | ColumnType::Timestamp { .. })
+        && let Some(text) = infinity::of(value, schema)
+    {
+        return Ok(Some(Value::string(text)));
+    }
     let Some(meaning) = meaning(schema) else { return Ok(None) };
     let count = || value.as_integer().ok_or(MALFORMED);
     Ok(Some(match (meaning, column, value) {
@@ -92,11 +98,9 @@ pub(super) fn rewrite(
             date_and_time(Moment::day(count()?.clamp(i32::MIN.into(), i32::MAX.into()), Calendar::Gregorian), "")?
         }
         (Meaning::Span(per_second), ColumnType::Time { .. } | ColumnType::Interval, _) => span(count()?, per_second),
-        (Meaning::LocalTime(per_second), ColumnType::Date | ColumnType::Timestamp { .. }, _) => match count()? {
-            INFINITY => Value::string("infinity"),
-            NEGATIVE_INFINITY => Value::string("-infinity"),
-            count => date_and_time(Moment::since_1970(count, per_second, Calendar::Gregorian), "")?,
-        },
+        (Meaning::LocalTime(per_second), ColumnType::Date | ColumnType::Timestamp { .. }, _) => {
+            date_and_time(Moment::since_1970(count()?, per_second, Calendar::Gregorian), "")?
+        }
         (
             Meaning::Instant(per_second),
             ColumnType::Date | ColumnType::Time { .. } | ColumnType::Timestamp { .. },
@@ -117,10 +121,9 @@ pub(super) fn rewrite(
             _ => return Err(MALFORMED),
         },
         (Meaning::Geometry, ColumnType::Geometry, _) => {
-            // MySQL stores the number of the reference system before the well-known binary form.
             let Value::Bytes(binary) = field(value, "wkb")? else { return Err(MALFORMED) };
             let system = field(value, "srid")?.as_integer().unwrap_or_default() as u32;
-            Value::Bytes(Arc::new([&system.to_le_bytes()[..], binary].concat().into()))
+            geometry(binary, system, dialect).ok_or(MALFORMED)?
         }
         _ => return Ok(None),
     }))
@@ -129,6 +132,27 @@ pub(super) fn rewrite(
 fn field<'a>(value: &'a Value, name: &str) -> Result<&'a Value, Unfit> {
     let Value::Struct(structure) = value else { return Err(MALFORMED) };
     structure.get(name).or(Err(MALFORMED))
+}
+
+/// Puts the reference system where the database expects it: before the well-known binary form in MySQL, and after its type in
+/// PostGIS. A value that comes from PostGIS may have it there already.
+fn geometry(binary: &[u8], system: u32, dialect: Dialect) -> Option<Value> {
+    let (order, rest) = binary.split_first()?;
+    let ordered = |word: u32| if *order == 0 { word.swap_bytes() } else { word };
+    let (kind, rest) = rest.split_first_chunk()?;
+    let kind = ordered(u32::from_le_bytes(*kind));
+    let (system, shape) = match kind & HAS_SYSTEM {
+        0 => (system, rest),
+        _ => rest.split_first_chunk().map(|(own, shape)| (ordered(u32::from_le_bytes(*own)), shape))?,
+    };
+    let bytes = |word| ordered(word).to_le_bytes();
+    if dialect != Dialect::Postgres {
+        let parts = [&system.to_le_bytes()[..], &[*order], &bytes(kind & !HAS_SYSTEM), shape];
+        return Some(Value::Bytes(Arc::new(parts.concat().into())));
+    }
+    let mut text = String::new();
+    write_hex(&[&[*order][..], &bytes(kind | HAS_SYSTEM), &bytes(system), shape].concat(), &mut text);
+    Some(Value::string(text))
 }
 
 fn date_and_time(moment: Moment, zone: &str) -> Result<Value, Unfit> {

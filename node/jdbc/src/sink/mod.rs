@@ -3,12 +3,14 @@
 //! A [`task`] turns a batch into [`rows`] by the columns of each [`target`], and writes them through a [`database`] in the
 //! transaction that advances its [`offsets`].
 
+mod blame;
 mod coercion;
 mod config;
 mod convert;
 mod database;
 mod ddl;
 mod fields;
+mod infinity;
 mod logical;
 mod mysql;
 mod offsets;

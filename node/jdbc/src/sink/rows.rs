@@ -178,7 +178,7 @@ impl Rows {
         omitted.map(|(_, column)| column).find(|column| column.nullability == Nullability::Required)
     }
 
-    fn values_of(&self, row: &Row) -> &[Stored] {
+    pub(super) fn values_of(&self, row: &Row) -> &[Stored] {
         &self.values[row.first..][..row.layout.columns.len()]
     }
 }

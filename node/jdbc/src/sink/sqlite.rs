@@ -17,8 +17,8 @@ use crate::connection::{DbError, Dialect, Sqlite, TableType};
 const TABLE: &str = "SELECT name, type = 'view', strict FROM pragma_table_list WHERE schema = 'main' AND name = ? COLLATE NOCASE \
     AND name <> 'sqlite_schema'";
 /// A primary key of this type is the row id, which SQLite fills in.
-const COLUMNS: &str = "SELECT name, type, NOT \"notnull\", dflt_value IS NOT NULL OR hidden <> 0, pk > 0 AND type LIKE 'INTEGER' \
-    FROM pragma_table_xinfo(?) ORDER BY cid";
+const COLUMNS: &str = "SELECT name, type, NOT \"notnull\", dflt_value IS NOT NULL OR hidden <> 0, pk > 0 AND type LIKE 'INTEGER', \
+    dflt_value IS NOT NULL FROM pragma_table_xinfo(?) ORDER BY cid";
 
 #[async_trait]
 impl Database for Sqlite {
@@ -114,14 +114,21 @@ fn describe(connection: &Connection, name: &str) -> Result<Option<Table>, Error>
     let found = connection.query_row(TABLE, [name], |row| <(String, bool, bool)>::try_from(row)).optional()?;
     let Some((name, is_view, is_strict)) = found else { return Ok(None) };
     let column = |row: &rusqlite::Row<'_>| {
-        let (name, declared, is_nullable, has_default, is_row_id): (String, String, bool, bool, bool) =
-            row.try_into()?;
+        let (name, declared, is_nullable, has_default, is_row_id, has_own_default): (
+            String,
+            String,
+            bool,
+            bool,
+            bool,
+            bool,
+        ) = row.try_into()?;
         Ok(Column {
             name,
             kind: column_type(&declared, is_strict),
             cast: None,
             is_null_by_default: !has_default && !is_view,
             nullability: Nullability::of(is_nullable, has_default || is_row_id),
+            has_own_default,
             is_counter: false,
         })
     };

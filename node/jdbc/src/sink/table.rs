@@ -95,7 +95,7 @@ pub(super) enum ColumnType {
     Bytes,
     /// A string of bits, with its length if that is fixed and known.
     Bits(Option<usize>),
-    /// MySQL's spatial types.
+    /// The spatial types of MySQL and PostGIS.
     Geometry,
     /// PostgreSQL's `point`.
     Point,
@@ -146,6 +146,8 @@ pub(super) struct Column {
     /// Whether inserting null is the same as leaving the column out.
     pub(super) is_null_by_default: bool,
     pub(super) nullability: Nullability,
+    /// Whether it has a default or a counter that does not depend on the other columns.
+    pub(super) has_own_default: bool,
     /// Whether the database numbers the rows in it: `GENERATED ALWAYS AS IDENTITY` or `AUTO_INCREMENT`.
     pub(super) is_counter: bool,
 }

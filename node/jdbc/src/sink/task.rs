@@ -6,13 +6,15 @@ use async_trait::async_trait;
 use twinfeed_connectors::{Advance, Position, Rejected, SinkBatch, SinkTask, TaskContext, TaskError, TopicPartition};
 
 use super::{
+    blame,
     config::Config,
     database::{Database, Owner},
     offsets,
     rows::Rows,
+    table::Column,
     targets::Targets,
 };
-use crate::connection::{DbError, ErrorKind};
+use crate::connection::{Cause, DbError, ErrorKind};
 
 const WRITE: &str = "write to the database";
 
@@ -123,6 +125,7 @@ impl Task {
             self.undo_part(batch.advances, &written).await?;
             size = part.len().div_ceil(2);
             if part.len() == 1 {
+                self.rule_out_table(start, &error, batch.advances, &written).await?;
                 rejected.push(self.reject(start, &error)?);
                 start = if batch.is_tolerant { part.end } else { count };
             }
@@ -140,6 +143,51 @@ impl Task {
             self.database.write(&self.rows, part.clone()).await.map_err(|error| error.during(WRITE))?;
         }
         self.execute("SAVEPOINT part").await
+    }
+
+    /// Fails if the error of a row does not depend on its record.
+    async fn rule_out_table(
+        &mut self,
+        row: usize,
+        error: &DbError,
+        advances: &[Advance],
+        written: &[Range<usize>],
+    ) -> Result<(), TaskError> {
+        let rows = Arc::clone(&self.rows);
+        let row = &rows.rows[row];
+        let table = &row.layout.table;
+        let defaulted = blame::defaulted(&rows, row);
+        let blocked = |columns: &[&Column]| {
+            let names = Vec::from_iter(columns.iter().map(|column| column.name.as_str())).join(", ");
+            let suspects = if names.is_empty() {
+                "its defaults".to_owned()
+            } else {
+                format!("the default or the sequence of {names}")
+            };
+            let table = &table.sql_name;
+            Err(TaskError::Blocked(format!(
+                "{table} refuses a value that no record has given it: {error}; check {suspects}, and the table's triggers"
+            )))
+        };
+        let definition = match &error.cause {
+            Cause::Unknown => {
+                let Some(blank) = blame::without_values(&rows, row) else { return Ok(()) };
+                let outcome = self.database.write(&Arc::new(blank), 0..1).await;
+                self.undo_part(advances, written).await?;
+                return match outcome {
+                    Err(again) if again == *error => blocked(&defaulted),
+                    Err(other) if matches!(other.kind, ErrorKind::Locked | ErrorKind::Unavailable) => {
+                        Err(other.during(WRITE))
+                    }
+                    _ => Ok(()),
+                };
+            }
+            _ if defaulted.is_empty() => return Ok(()),
+            Cause::Constraint(name) => self.database.definition(table, name).await.map_err(|it| it.during(WRITE))?,
+            Cause::Columns(text) => text.clone(),
+        };
+        let columns = blame::mentioned(row, &definition);
+        if !columns.is_empty() && columns.iter().all(|it| defaulted.contains(it)) { blocked(&columns) } else { Ok(()) }
     }
 
     /// Blames a row's record for an error, unless no record with its schema could succeed.

@@ -107,6 +107,17 @@ impl Moment {
     }
 }
 
+/// Returns the text of a date and time that is this many minutes later.
+pub(super) fn shifted(text: &str, minutes: i64) -> Option<String> {
+    let mut moment = Moment::parse(text)?;
+    moment.seconds += minutes * 60;
+    let mut text = String::new();
+    write_date(moment.date(), &mut text);
+    text.push(' ');
+    moment.write_time(6, &mut text);
+    Some(text)
+}
+
 /// Writes `YYYY-MM-DD`. A year before 1 is written as its number BC, without the era.
 pub(super) fn write_date(date: CivilDate, text: &mut String) {
     let year = if date.year < 1 { 1 - date.year } else { date.year };

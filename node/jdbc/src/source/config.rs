@@ -176,6 +176,14 @@ fn read_query(reader: &mut KeyReader<'_>, dialect: Dialect) -> Option<Query> {
     if !reader.is_unresolved(key.name) && !query::is_select(text, dialect) {
         let message = "the query must be a SELECT, because it is run as a subquery";
         reader.error(key.name, message, "Select from a view or a function instead of calling a procedure.");
+    } else if query::changes_data(text, dialect) {
+        let message =
+            "the query must not change data, because the database would commit that before Kafka has the rows";
+        reader.error(
+            key.name,
+            message,
+            "Read the rows with mode=incrementing, and let another job change or delete them.",
+        );
     }
     Some(Query { text: text.to_owned(), is_secret: key == keys::MASKED_QUERY })
 }

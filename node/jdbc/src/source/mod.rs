@@ -31,6 +31,7 @@ use async_trait::async_trait;
 use twinfeed_config::KeyTable;
 use twinfeed_connectors::{
     Connector, ConnectorClass, Direction, JsonObject, Source, SourceOffset, SourceTask, TaskContext, TaskError,
+    TopicKey,
 };
 
 use self::{config::Config, database::Database};
@@ -60,6 +61,10 @@ impl Source for JdbcSource {
 
     fn task_count(&self, tasks_max: u32) -> u32 {
         if self.0.query.is_some() { 1 } else { self.0.selection.task_count(tasks_max) }
+    }
+
+    fn topic_key(&self) -> Option<TopicKey> {
+        Some(TopicKey { key: keys::TOPIC_PREFIX.name, is_prefix: self.0.query.is_none() })
     }
 
     fn check_offset(&self, partition: &JsonObject, offset: Option<&JsonObject>) -> Result<(), String> {

@@ -2,23 +2,28 @@
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use twinfeed_connectors::{Polled, SourceTask, TaskError};
 
-pub(super) struct Outbox(mpsc::Sender<Polled>);
+pub(super) struct Outbox {
+    batches: mpsc::Sender<Polled>,
+    /// The topics of the task's tables.
+    pub(super) topics: watch::Sender<Vec<String>>,
+}
 
 impl Outbox {
     /// Ends the current poll with a batch, and returns when the next poll starts.
     pub(super) async fn send(&self, polled: Polled) {
         // The receiver lives as long as the loop does.
-        let _ = self.0.send(polled).await;
-        let _ = self.0.reserve().await;
+        let _ = self.batches.send(polled).await;
+        let _ = self.batches.reserve().await;
     }
 }
 
 struct Driven {
     work: Result<BoxFuture<'static, TaskError>, TaskError>,
     batches: mpsc::Receiver<Polled>,
+    topics: watch::Sender<Vec<String>>,
 }
 
 /// Returns a task that runs `work` only during its polls.
@@ -27,7 +32,8 @@ where
     F: Future<Output = TaskError> + Send + 'static,
 {
     let (sender, batches) = mpsc::channel(1);
-    Box::new(Driven { work: Ok(Box::pin(work(Outbox(sender)))), batches })
+    let outbox = Outbox { batches: sender, topics: watch::Sender::default() };
+    Box::new(Driven { topics: outbox.topics.clone(), work: Ok(Box::pin(work(outbox))), batches })
 }
 
 #[async_trait]
@@ -41,5 +47,9 @@ impl SourceTask for Driven {
         };
         self.work = Err(error.clone());
         Err(error)
+    }
+
+    fn topics(&self) -> Vec<String> {
+        self.topics.borrow().clone()
     }
 }

@@ -18,6 +18,25 @@ pub(super) fn is_select(text: &str, dialect: Dialect) -> bool {
     first.is_some_and(|(_, token)| SELECTS.iter().any(|word| word.eq_ignore_ascii_case(token)))
 }
 
+/// Returns whether a `WITH` has a part that changes data, or ends in such a statement.
+pub(super) fn changes_data(text: &str, dialect: Dialect) -> bool {
+    let words: Vec<String> = tokens(text, dialect).map(|(_, token)| token.to_ascii_uppercase()).collect();
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    // In PostgreSQL these verbs can also be names, so only those count that stand where a statement begins.
+    let begins_change =
+        |rest: &[&str]| matches!(rest.first(), Some(&("INSERT" | "UPDATE" | "DELETE" | "MERGE" | "REPLACE")));
+    let (mut depth, mut has_selected) = (0, false);
+    (0..words.len()).any(|at| {
+        depth += i32::from(words[at] == "(") - i32::from(words[at] == ")");
+        has_selected |= depth == 0 && words[at] == "SELECT";
+        match &words[at..] {
+            ["AS" | "MATERIALIZED", "(", rest @ ..] => begins_change(rest),
+            [")", rest @ ..] => depth == 0 && !has_selected && begins_change(rest),
+            _ => false,
+        }
+    })
+}
+
 /// Returns the words, quoted texts and other characters with their positions, without comments and spaces.
 fn tokens(text: &str, dialect: Dialect) -> impl Iterator<Item = (usize, &str)> {
     let mut rest = text;

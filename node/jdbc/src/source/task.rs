@@ -69,6 +69,8 @@ impl Task {
     async fn round(&mut self, outbox: &Outbox) -> Result<Polled, TaskError> {
         if self.listing_due <= Instant::now() {
             self.list().await?;
+            let tables = self.readers.iter().filter_map(|reader| reader.input.table.as_ref());
+            outbox.topics.send_replace(tables.map(|it| format!("{}{}", self.config.topic_prefix, it.name)).collect());
         }
         let started = Instant::now();
         let mut polled = Polled::default();

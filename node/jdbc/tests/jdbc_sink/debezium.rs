@@ -71,3 +71,54 @@ fn the_unit_of_an_unknown_logical_type_is_not_guessed() {
         assert_eq!(site.rows(), "2024-03-10 02:30:00");
     }
 }
+
+#[test]
+fn an_infinite_time_stays_infinite_in_every_unit_or_is_refused() {
+    for site in servers() {
+        site.sql(site.pick(
+            "CREATE TABLE t (high TIMESTAMP, low DATE)",
+            "CREATE TABLE t (high DATETIME, low DATE)",
+            "",
+        ));
+        let messages = [
+            (named("int64", "time.NanoTimestamp"), "9223372036854775807", "-9223372036854775808"),
+            (named("int64", "time.MicroTimestamp"), "9223372036825200000", "-9223372036832400000"),
+            (named("int64", "time.Timestamp"), "9223372036825200", "-9223372036832400"),
+            (named("int32", "time.Date"), "-2147472692", "-2147472691"),
+            (TIMESTAMP.to_owned(), "9223372036825200", "-9223372036832400"),
+        ];
+        let messages = messages.map(|(kind, high, low)| envelope(&[("high", &kind, high), ("low", &kind, low)]));
+        let refused = [0, 1, 2, 3, 4].map(|index| (index, "is infinite"));
+        site.writer(&[]).write_rejecting(&messages, site.pick(&[], &refused, &[]));
+        assert_eq!(site.sql("SELECT DISTINCT * FROM t"), site.pick("infinity|-infinity", "", ""));
+    }
+}
+
+#[test]
+#[ignore = "needs PostGIS, which `./dev test full` installs"]
+fn postgis_gets_a_geometry_with_its_reference_system() {
+    let kind = named("struct", "data.geometry.Geometry")
+        + r#","fields":[{"field":"wkb","type":"bytes"},{"field":"srid","type":"int32"}]"#;
+    let array = format!(r#""array","items":{{"type":{kind}}}"#);
+    let site = Site::new(Kind::Postgres);
+    site.sql("CREATE EXTENSION postgis; CREATE TABLE t (a geometry(LineString, 4326), b geography, c geometry[], d geometry)");
+    let line = "SRID=4326;LINESTRING(1 2,3 4)";
+    for (function, order) in
+        [("ST_AsEWKB", "NDR"), ("ST_AsEWKB", "XDR"), ("ST_AsBinary", "NDR"), ("ST_AsBinary", "XDR")]
+    {
+        let binary =
+            site.sql(&format!("DELETE FROM t; SELECT encode({function}('{line}'::geometry, '{order}'), 'base64')"));
+        let value = format!(r#"{{"wkb":"{binary}","srid":4326}}"#);
+        let (both, text) = (format!("[{value},{value}]"), format!("{line:?}"));
+        site.writer(&[]).write(&[envelope(&[
+            ("a", &kind, &value),
+            ("b", &kind, &value),
+            ("c", &array, &both),
+            ("d", STRING, &text),
+        ])]);
+        assert_eq!(
+            site.sql("SELECT ST_AsEWKT(a), ST_AsEWKT(b), ST_AsEWKT(c[2]), ST_AsEWKT(d) FROM t"),
+            [line; 4].join("|")
+        );
+    }
+}

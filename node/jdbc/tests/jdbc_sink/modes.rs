@@ -185,3 +185,13 @@ fn a_value_that_is_one_string_has_its_own_column() {
         assert_eq!(site.sql("SELECT line FROM t"), "a b");
     }
 }
+
+#[test]
+fn an_upsert_keeps_the_number_that_mysql_has_given_the_row() {
+    let site = Site::new(Kind::MariaDb);
+    site.sql(
+        "CREATE TABLE t (n BIGINT AUTO_INCREMENT PRIMARY KEY, id INT UNIQUE, v INT) AUTO_INCREMENT = 9007199254740993",
+    );
+    site.writer(UPSERT).write(&[r#"{"id":1,"v":1}"#, r#"{"id":1,"v":2}"#]);
+    assert_eq!(site.rows(), "9007199254740993|1|2");
+}

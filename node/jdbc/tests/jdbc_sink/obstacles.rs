@@ -75,8 +75,8 @@ fn a_full_database_holds_the_task_even_during_the_search_for_a_bad_record() {
 #[test]
 fn a_table_without_transactions_is_refused() {
     let site = Site::new(Kind::MariaDb);
-    for engine in ["MyISAM", "Aria", "MEMORY"] {
-        site.sql(&format!("CREATE OR REPLACE TABLE t (id INT) ENGINE={engine}"));
+    for engine in ["MyISAM", if MariaDb::is_mysql() { "ARCHIVE" } else { "Aria" }, "MEMORY"] {
+        site.sql(&format!("DROP TABLE IF EXISTS t; CREATE TABLE t (id INT) ENGINE={engine}"));
         assert_error(site.writer(&[]).put(&ids(0..1)), "Blocked", "ENGINE=InnoDB");
         assert_eq!(site.rows(), "");
     }

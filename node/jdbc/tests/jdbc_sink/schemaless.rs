@@ -17,7 +17,7 @@ fn a_message_without_a_schema_is_converted_by_the_columns() {
         let yes = site.pick("t", "1", "1");
         assert_eq!(
             site.rows(),
-            format!(r#"9007199254740993|64123.12345678|{time}|{time}|{yes}|[["1.5",2],{{"a":null}}]|17"#)
+            site.shown(&format!(r#"9007199254740993|64123.12345678|{time}|{time}|{yes}|[["1.5",2],{{"a":null}}]|17"#))
         );
     }
 }
@@ -71,7 +71,7 @@ fn a_new_table_has_types_that_suit_later_messages() {
             "b tinyint(4); id bigint(20)!; n decimal(65,30); o longtext; s text; late text",
             "b INTEGER; id INTEGER!; n NUMERIC; o TEXT; s TEXT; late TEXT",
         );
-        assert_eq!(site.columns(), columns);
+        assert_eq!(site.columns(), site.shown(columns));
         assert_eq!(site.sql("SELECT id, late FROM t WHERE n = 100.5"), "2|x");
     }
 }

@@ -82,6 +82,22 @@ impl Site {
         }
     }
 
+    /// Adapts what MariaDB shows to MySQL, which has no display widths, and has a type for JSON that it prints with spaces.
+    pub(crate) fn shown(&self, text: &str) -> String {
+        let differences = [
+            ("(4)", ""),
+            ("(6)", ""),
+            ("(11)", ""),
+            ("(20)", ""),
+            ("longtext", "json"),
+            ("\":", "\": "),
+            (",2]", ", 2]"),
+            ("],", "], "),
+        ];
+        let applied = differences.iter().filter(|_| self.kind == Kind::MariaDb && MariaDb::is_mysql());
+        applied.fold(text.to_owned(), |text, (mariadb, mysql)| text.replace(mariadb, mysql))
+    }
+
     /// Runs statements with standard quoting. Rows are separated by `; ` and columns by `|`; a null is empty.
     pub(crate) fn sql(&self, statements: &str) -> String {
         let rows = match (&self.database, self.kind) {

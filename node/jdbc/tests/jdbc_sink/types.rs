@@ -45,8 +45,8 @@ fn each_type_has_its_column_and_keeps_its_value() {
         writer.write(&vec![envelope(&fields); 100]);
         let at = site.pick(0, 1, 2);
         let columns: Vec<_> = names.iter().zip(&table).map(|(name, it)| format!("{name} {}!", it.2[at])).collect();
-        assert_eq!(site.columns(), columns.join("; "));
-        assert_eq!(site.rows(), vec![table.map(|it| it.3[at]).join("|"); 101].join("; "));
+        assert_eq!(site.columns(), site.shown(&columns.join("; ")));
+        assert_eq!(site.rows(), vec![table.map(|it| site.shown(it.3[at])).join("|"); 101].join("; "));
     }
 }
 
@@ -150,4 +150,21 @@ fn sqlite_is_not_given_a_decimal_that_it_would_round() {
     ];
     site.writer(&[]).write_rejecting(&messages, &[(2, "TEXT column")]);
     assert_eq!(site.sql("SELECT n, typeof(untyped) FROM t"), "1.5|integer; 9007199254740993|text");
+}
+
+#[test]
+fn defaults_have_the_clock_of_the_mysql_server_and_timestamps_keep_their_instant() {
+    let server = twinfeed_test_databases::MariaDb::start_in_zone("EST5EDT,M3.2.0,M11.1.0");
+    let site = Site::of(Kind::MariaDb, Some(server.create_database()));
+    site.sql("CREATE TABLE t (id TIMESTAMP(3) PRIMARY KEY DEFAULT '2000-01-01', plain DATETIME, made DATETIME DEFAULT CURRENT_TIMESTAMP)");
+    let mut writer = site.writer(UPSERT);
+    for zone in ["SYSTEM", "+08:00", "-03:30"] {
+        site.sql(&format!("DELETE FROM t; SET GLOBAL time_zone = '{zone}'"));
+        // The system's clock shows 01:30 at both instants.
+        writer.write(
+            &["05", "06"].map(|hour| format!(r#"{{"id":"2024-11-03T{hour}:30:00.5Z","plain":"2024-01-01T00:00Z"}}"#)),
+        );
+        let found = site.sql("SET time_zone = DEFAULT; SELECT UNIX_TIMESTAMP(id), plain, TIMESTAMPDIFF(HOUR, made, NOW()) FROM t ORDER BY 1");
+        assert_eq!(found, "1730611800.500|2024-01-01 00:00:00|0; 1730615400.500|2024-01-01 00:00:00|0", "{zone}");
+    }
 }

@@ -23,6 +23,18 @@ fn a_configuration_that_cannot_work_is_refused_with_the_reason() {
         ("query=CALL p()\ntopic.prefix=q", "must be a SELECT"),
         ("query=/* report */ {call p()}\ntopic.prefix=q", "must be a SELECT"),
         ("query=SELECT 1; SELECT 2\ntopic.prefix=q", "one statement"),
+        (
+            "mode=bulk\ntopic.prefix=q\nquery=WITH m AS (DELETE FROM a RETURNING *) SELECT * FROM m",
+            "must not change data",
+        ),
+        (
+            "topic.prefix=q\nquery=with a as (select 1), b as materialized (/**/update a set v=1) table a",
+            "must not change data",
+        ),
+        (
+            "topic.prefix=q\nquery=WITH a AS (SELECT 1) INSERT INTO b SELECT * FROM a RETURNING *",
+            "must not change data",
+        ),
         ("batch.max.rows=0", "batch.max.rows: Invalid value"),
     ];
     for (keys, error) in cases {
@@ -36,6 +48,7 @@ fn what_the_drivers_accept_is_accepted() {
     for keys in [
         "timestamp.delay.interval.ms=-3600000".to_owned(),
         "connection.readOnly=true".to_owned(),
+        "topic.prefix=q\nquery=WITH a AS (SELECT (replace(v, 'AS (DELETE', '')) FROM b FOR UPDATE) SELECT max(v) merge FROM a".to_owned(),
         format!("{mysql}enabledTLSProtocols=TLSv1.2,TLSv1.3&useTimezone=true&connectionTimeZone=SERVER"),
     ] {
         assert_eq!(parse(&format!("{BASE}{keys}")).err(), None);

@@ -111,6 +111,9 @@ impl Site {
     pub(crate) fn numbers(&self, count: u32) -> String {
         match self.db {
             Engine::Postgres => format!("generate_series(1, {count}) n"),
+            Engine::MariaDb if MariaDb::is_mysql() => {
+                format!("JSON_TABLE(CONCAT('[0', REPEAT(',0', {count} - 1), ']'), '$[*]' COLUMNS (n FOR ORDINALITY)) x")
+            }
             Engine::MariaDb => format!("(SELECT seq AS n FROM seq_1_to_{count}) x"),
             Engine::Sqlite => format!(
                 "(WITH RECURSIVE x(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM x LIMIT {count}) SELECT n FROM x)"

@@ -158,9 +158,8 @@ fn a_server_sends_a_result_only_as_fast_as_it_is_polled() {
     each([Engine::Postgres, Engine::MariaDb], |db| {
         let site = Site::new(db);
         // Ten terabytes.
-        let numbers = site.pick("(SELECT generate_series(1, 10000000) n) x", "seq_1_to_10000000", "");
-        let mut run =
-            site.run(&format!("mode=bulk\ntopic.prefix=q\nquery=SELECT repeat('x', 1000000) AS v FROM {numbers}"));
+        site.sql(&format!("CREATE TABLE a AS SELECT n FROM {}", site.numbers(3_200)));
+        let mut run = site.run("mode=bulk\ntopic.prefix=q\nquery=SELECT repeat('x', 1000000) AS v FROM a, a b");
         assert_eq!(run.read(9).seen.largest, 3);
     });
 }

@@ -114,7 +114,6 @@ fn mariadb_types_arrive_as_listed() {
         enum('a') | 'a' | STRING "a"
         set('a', 'b') | 'a,b' | STRING "a,b"
         json | '[1]' | STRING "[1]"
-        inet6 | '::1' | STRING "::1"
         blob | x'00ff' | BYTES "AP8="
         point | point(0, 0) | BYTES "AAAAAAEBAAAAAAAAAAAAAAAAAAAAAAAAAA=="
         date | '2024-03-10' | Date 19792
@@ -129,6 +128,12 @@ fn mariadb_types_arrive_as_listed() {
     let url = site.url().replace("mariadb", "mysql");
     let lines = "tinyint(1) | 2 | INT8 2\n bit(1) | 1 | INT8 1\n datetime | '0000-00-00' | Timestamp null";
     check(&site, &format!("connection.url={url}?zeroDateTimeBehavior=CONVERT_TO_NULL"), lines);
+}
+
+/// The run on MySQL skips the tests whose names begin like this.
+#[test]
+fn only_mariadb_has_a_type_for_addresses() {
+    check(&Site::new(Engine::MariaDb), "", r#"inet6 | '::1' | STRING "::1""#);
 }
 
 #[test]

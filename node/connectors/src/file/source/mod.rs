@@ -17,6 +17,7 @@ use self::{cursor::Cursor, follower::Follower};
 use super::{read_path, unblock_with};
 use crate::{
     Connector, ConnectorClass, Direction, JsonObject, Polled, Source, SourceOffset, SourceTask, TaskContext, TaskError,
+    TopicKey,
 };
 
 const FILE: Key =
@@ -93,6 +94,10 @@ impl Source for FileSource {
 
     fn task_count(&self, _tasks_max: u32) -> u32 {
         1
+    }
+
+    fn topic_key(&self) -> Option<TopicKey> {
+        Some(TopicKey { key: TOPIC.name, is_prefix: false })
     }
 
     fn check_offset(&self, partition: &JsonObject, offset: Option<&JsonObject>) -> Result<(), String> {

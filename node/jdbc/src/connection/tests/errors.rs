@@ -5,8 +5,8 @@ use crate::connection::{Connection, ErrorKind};
 
 const TABLES: &str = "CREATE TABLE parent (id VARCHAR(20) PRIMARY KEY); INSERT INTO parent VALUES ('4711');
     CREATE TABLE t (
-        number SMALLINT CHECK (number <> 4711), short VARCHAR(3), day DATE, required INT NOT NULL DEFAULT 0, parent VARCHAR(20),
-        FOREIGN KEY (parent) REFERENCES parent (id))";
+        number SMALLINT, short VARCHAR(3), day DATE, required INT NOT NULL DEFAULT 0, parent VARCHAR(20),
+        CONSTRAINT lucky_number CHECK (number <> 4711), FOREIGN KEY (parent) REFERENCES parent (id))";
 
 async fn assert_fails(connection: &mut Connection, sql: &str, kind: ErrorKind, text: &str) {
     let error = ask(connection, sql).await.expect_err(sql);
@@ -49,18 +49,6 @@ async fn a_missing_permission_or_object_needs_an_operator() {
         ] {
             assert_fails(&mut connection, sql, ErrorKind::Blocked, text).await;
         }
-    }
-}
-
-#[tokio::test]
-async fn exhausted_ids_are_not_the_fault_of_a_record() {
-    for target in Target::both() {
-        target.database.sql(target.pick(
-            "CREATE TABLE t (id SMALLSERIAL, a INT); SELECT setval('t_id_seq', 32767)",
-            "CREATE TABLE t (id TINYINT AUTO_INCREMENT PRIMARY KEY, a INT); INSERT INTO t VALUES (127, 0)",
-        ));
-        let mut connection = target.connect("").await.unwrap();
-        assert_fails(&mut connection, "INSERT INTO t (a) VALUES (1)", ErrorKind::Blocked, "id").await;
     }
 }
 

@@ -111,16 +111,15 @@ impl<'a> Target<'a> {
     pub(super) fn create_user(&self, name: &str) -> String {
         self.database.sql(&self.pick(
             format!("CREATE USER {name} PASSWORD 'pw' IN ROLE pg_read_all_data"),
-            format!("GRANT SELECT ON {}.* TO {name} IDENTIFIED BY 'pw'", self.database.name()),
+            format!("CREATE USER {name} IDENTIFIED BY 'pw'; GRANT SELECT ON {}.* TO {name}", self.database.name()),
         ));
         format!("user={name}&password=pw")
     }
 
     pub(super) async fn is_encrypted(&self, mut connection: Connection) -> bool {
-        let sql = self.pick(
-            "SELECT COALESCE(version, '') FROM pg_stat_ssl WHERE pid = pg_backend_pid()",
-            "SELECT VARIABLE_VALUE FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME = 'SSL_VERSION'",
-        );
+        let schema = if MariaDb::is_mysql() { "performance_schema" } else { "information_schema" };
+        let mysql = format!("SELECT VARIABLE_VALUE FROM {schema}.session_status WHERE VARIABLE_NAME = 'Ssl_version'");
+        let sql = self.pick("SELECT COALESCE(version, '') FROM pg_stat_ssl WHERE pid = pg_backend_pid()", &mysql);
         ask(&mut connection, sql).await.unwrap().starts_with("TLS")
     }
 }

@@ -14,7 +14,7 @@ async fn a_password_may_contain_any_character_in_a_key_or_in_the_url() {
     for target in Target::both() {
         target.database.sql(&target.pick(
             format!("CREATE USER special PASSWORD '{password}'"),
-            format!("GRANT SELECT ON *.* TO special IDENTIFIED BY '{password}'"),
+            format!("CREATE USER special IDENTIFIED BY '{password}'; GRANT SELECT ON *.* TO special"),
         ));
         let url = target.database.jdbc_url();
         let keys =
@@ -30,7 +30,7 @@ async fn a_password_may_contain_any_character_in_a_key_or_in_the_url() {
 #[tokio::test]
 async fn a_mariadb_url_is_not_decoded() {
     let target = Target::mariadb(&MARIADB);
-    target.database.sql("GRANT SELECT ON *.* TO literal IDENTIFIED BY 'a+%41%'");
+    target.database.sql("CREATE USER literal IDENTIFIED BY 'a+%41%'; GRANT SELECT ON *.* TO literal");
     target.connect_to(&format!("{}?user=literal&password=a+%41%", target.database.jdbc_url())).await.unwrap();
 }
 

@@ -8,6 +8,7 @@ use crate::{
         rows::{Cell, Layout, Row, Run},
         statements::Statements,
         table::{Column, ColumnType, Operation},
+        time::shifted,
     },
 };
 
@@ -15,22 +16,41 @@ use crate::{
 const PARAMETERS_MAX: usize = 8192;
 /// An upper bound on what a packet holds for one parameter besides its text.
 const PARAMETER_BYTES: usize = 16;
+/// A decimal. With a float, `IF` would round its other value.
+const BELOW_ALL_INTEGERS: &str = "-100000000000000000000";
 
-pub(super) async fn write(connection: &mut MySql, run: &Run<'_>, packet_bytes_max: usize) -> Result<(), DbError> {
-    if run.rows.iter().any(|row| size(run, row) > packet_bytes_max) {
+/// What a session requires of the rows that it is sent.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Encoding {
+    pub(super) packet_bytes_max: usize,
+    /// The session's offset from UTC, in which it reads a `TIMESTAMP`.
+    pub(super) offset_minutes: i64,
+}
+
+pub(super) async fn write(connection: &mut MySql, run: &Run<'_>, encoding: Encoding) -> Result<(), DbError> {
+    if run.rows.iter().any(|row| size(run, row) > encoding.packet_bytes_max) {
         return Err(DbError::new(ErrorKind::Record, "the row is larger than the server's max_allowed_packet"));
     }
     let sql = Statements { layout: &run.layout, dialect: Dialect::MySql };
     let insert = format!("INSERT INTO {} VALUES {}", sql.table_and_columns(), sql.placeholders());
     let (statement, otherwise) = match run.layout.operation {
-        Operation::Insert => return insert_many(connection, run, "", packet_bytes_max).await,
+        Operation::Insert => return insert_many(connection, run, "", encoding).await,
         Operation::Upsert if conflicts_only_by_key(&run.layout) => {
             let mut changes = sql.join(sql.values(), ", ", |_, name, _| format!("{name} = VALUES({name})"));
             if changes.is_empty() {
                 changes = sql.join(sql.keys(), ", ", |_, name, _| format!("{name} = {name}"));
             }
-            return insert_many(connection, run, &format!(" ON DUPLICATE KEY UPDATE {changes}"), packet_bytes_max)
-                .await;
+            // MySQL's exhausted counter repeats its last number, and the row with that number must not be overwritten.
+            // A number that is out of range makes the statement fail instead.
+            let mut columns = run.layout.table.columns.iter().enumerate();
+            if let Some((_, counter)) = columns.find(|(at, it)| it.is_counter && !run.layout.columns.contains(at)) {
+                let has_key = sql.join(sql.keys(), " AND ", |_, name, _| format!("{name} = VALUES({name})"));
+                changes += &format!(
+                    ", {name} = IF({has_key}, {name}, {BELOW_ALL_INTEGERS})",
+                    name = Dialect::MySql.quote(&counter.name)
+                );
+            }
+            return insert_many(connection, run, &format!(" ON DUPLICATE KEY UPDATE {changes}"), encoding).await;
         }
         Operation::Upsert => (sql.update_one(), Some(insert)),
         Operation::Update => (sql.update_one(), None),
@@ -38,9 +58,9 @@ pub(super) async fn write(connection: &mut MySql, run: &Run<'_>, packet_bytes_ma
     };
     let MySql { conn, watchdog } = connection;
     for row in run.rows {
-        watchdog.run(conn.exec_drop(&*statement, parameters(run, row))).await?;
+        watchdog.run(conn.exec_drop(&*statement, parameters(run, row, encoding))).await?;
         if let Some(insert) = otherwise.as_deref().filter(|_| conn.affected_rows() == 0) {
-            watchdog.run(conn.exec_drop(insert, parameters(run, row))).await?;
+            watchdog.run(conn.exec_drop(insert, parameters(run, row, encoding))).await?;
         }
     }
     Ok(())
@@ -57,12 +77,7 @@ fn conflicts_only_by_key(layout: &Layout) -> bool {
     indexes.iter().any(is_key) && indexes.iter().all(|index| is_key(index) || index.iter().flatten().any(is_new_number))
 }
 
-async fn insert_many(
-    connection: &mut MySql,
-    run: &Run<'_>,
-    suffix: &str,
-    packet_bytes_max: usize,
-) -> Result<(), DbError> {
+async fn insert_many(connection: &mut MySql, run: &Run<'_>, suffix: &str, encoding: Encoding) -> Result<(), DbError> {
     let sql = Statements { layout: &run.layout, dialect: Dialect::MySql };
     let target = sql.table_and_columns();
     let placeholders = sql.placeholders();
@@ -71,12 +86,12 @@ async fn insert_many(
         let mut bytes = 0;
         let fitting = rest.iter().take(PARAMETERS_MAX / run.layout.columns.len()).take_while(|row| {
             bytes += size(run, row);
-            bytes <= packet_bytes_max
+            bytes <= encoding.packet_bytes_max
         });
         // Few different sizes keep the statements prepared.
         let count = 1 << fitting.count().max(1).ilog2();
         let statement = format!("INSERT INTO {target} VALUES {}{suffix}", vec![&*placeholders; count].join(", "));
-        let values: Vec<_> = rest[..count].iter().flat_map(|row| parameters(run, row)).collect();
+        let values: Vec<_> = rest[..count].iter().flat_map(|row| parameters(run, row, encoding)).collect();
         connection.watchdog.run(connection.conn.exec_drop(statement, values)).await?;
         rest = &rest[count..];
     }
@@ -92,13 +107,18 @@ fn size<'a>(run: &Run<'a>, row: &'a Row) -> usize {
     run.cells(row).map(|cell| length(cell) + PARAMETER_BYTES).sum::<usize>() + PARAMETER_BYTES
 }
 
-fn parameters<'a>(run: &Run<'a>, row: &'a Row) -> Vec<Value> {
+fn parameters<'a>(run: &Run<'a>, row: &'a Row, encoding: Encoding) -> Vec<Value> {
     let parameter = |(cell, column): (Cell<'_>, &Column)| match cell {
         Cell::Null => Value::NULL,
         Cell::Integer(number) => Value::Int(number),
         Cell::Float(number) => Value::Double(number),
         Cell::Text(text) if matches!(column.kind, ColumnType::Integer | ColumnType::Bits(_)) => {
             text.parse().map_or_else(|_| text.into(), Value::UInt)
+        }
+        Cell::Text(text)
+            if encoding.offset_minutes != 0 && column.kind == (ColumnType::Timestamp { has_zone: true }) =>
+        {
+            shifted(text, encoding.offset_minutes).map_or_else(|| text.into(), Value::from)
         }
         Cell::Text(text) => text.into(),
         Cell::Bytes(bytes) => bytes.into(),

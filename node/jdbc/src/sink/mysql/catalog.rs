@@ -50,6 +50,26 @@ pub(super) async fn describe(conn: &mut Conn, name: &TableName, is_mariadb: bool
     Ok(Some(table))
 }
 
+/// Returns the part of `CREATE TABLE` that defines a constraint or an index. An error may put the table's name before its name.
+pub(super) async fn definition(conn: &mut Conn, table: &Table, constraint: &str) -> Result<String, Error> {
+    let row: Option<mysql_async::Row> = match conn.query_first(format!("SHOW CREATE TABLE {}", table.sql_name)).await {
+        // The user may lack the permission, for example for a view.
+        Err(Error::Server(error)) if error.state == "42000" => None,
+        row => row?,
+    };
+    let statement: String = row.and_then(|row| row.get_opt(1)?.ok()).unwrap_or_default();
+    let name = Dialect::MySql.quote(constraint.rsplit('.').next().unwrap_or_default());
+    let starts = match name.as_str() {
+        "`PRIMARY`" => vec!["PRIMARY KEY".to_owned()],
+        _ => vec![format!("UNIQUE KEY {name}"), format!("CONSTRAINT {name} CHECK")],
+    };
+    let lines = || statement.lines().map(str::trim);
+    // MariaDB names a column's own check after the column.
+    let of_column = || lines().find_map(|line| Some(line.strip_prefix(&name)?.split_once(" CHECK ")?.1));
+    let found = lines().find_map(|line| starts.iter().find_map(|start| line.strip_prefix(start))).or_else(of_column);
+    Ok(found.unwrap_or_default().to_owned())
+}
+
 async fn read_columns(conn: &mut Conn, table: &mut Table, name: (&str, &str), is_mariadb: bool) -> Result<(), Error> {
     let rows: Vec<ColumnRow> = conn.exec(COLUMNS, name).await?;
     let may_have_json = is_mariadb && rows.iter().any(|(_, type_name, ..)| type_name == "longtext");
@@ -58,6 +78,8 @@ async fn read_columns(conn: &mut Conn, table: &mut Table, name: (&str, &str), is
         let kind =
             if json_columns.contains(&name) { ColumnType::Json } else { column_type(&type_name, definition, length) };
         let extra = extra.unwrap_or_default();
+        // An expression quotes the columns that it uses.
+        let uses_columns = default.as_ref().is_some_and(|default| default.contains(&b'`'));
         let has_default = default.is_some_and(|default| !is_mariadb || default != b"NULL");
         table.columns.push(Column {
             name,
@@ -66,6 +88,7 @@ async fn read_columns(conn: &mut Conn, table: &mut Table, name: (&str, &str), is
             kind,
             is_null_by_default: table.is_stored() && is_nullable && !has_default && extra.is_empty(),
             nullability: Nullability::of(is_nullable, has_default || !extra.is_empty()),
+            has_own_default: has_default && !uses_columns || extra.contains("auto_increment"),
             is_counter: extra.contains("auto_increment"),
         });
     }

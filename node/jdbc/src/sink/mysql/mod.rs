@@ -23,11 +23,14 @@ const KEEP_ZERO: &str = "NO_AUTO_VALUE_ON_ZERO";
 const NOT_KILLED: [u16; 2] = [1094, 1095];
 /// Well below the limit of 65,535 parameters.
 const CLAIMS_PER_STATEMENT: usize = 1000;
+/// The current offset of the server's zone from UTC, in minutes.
+const SERVER_OFFSET: &str =
+    "SELECT TIMESTAMPDIFF(MINUTE, UTC_TIMESTAMP(), CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', @@global.time_zone))";
 
 pub(super) struct Session {
     connection: MySql,
     is_mariadb: bool,
-    packet_bytes_max: usize,
+    encoding: bulk::Encoding,
 }
 
 impl Session {
@@ -41,7 +44,22 @@ impl Session {
         let facts = watchdog.run(conn.query_first("SELECT VERSION() LIKE '%MariaDB%', @@max_allowed_packet")).await?;
         let (is_mariadb, packet_bytes_max) =
             facts.ok_or_else(|| DbError::new(ErrorKind::Unavailable, "the server did not report its version"))?;
-        Ok(Self { connection, is_mariadb, packet_bytes_max })
+        Ok(Self { connection, is_mariadb, encoding: bulk::Encoding { packet_bytes_max, offset_minutes: 0 } })
+    }
+
+    /// Gives defaults and triggers the clock that other clients have. The session gets the server's current offset and not its
+    /// zone, in which the text of a `TIMESTAMP` would be ambiguous for an hour each autumn.
+    async fn follow_server_clock(&mut self) -> Result<(), DbError> {
+        let MySql { conn, watchdog } = &mut self.connection;
+        let minutes = watchdog.run(conn.query_first::<Option<i64>, _>(SERVER_OFFSET)).await?.flatten().unwrap_or(0);
+        // MariaDB accepts no greater offset.
+        let minutes = if self.is_mariadb { minutes.min(13 * 60) } else { minutes };
+        if minutes != self.encoding.offset_minutes {
+            let sign = if minutes < 0 { '-' } else { '+' };
+            self.execute(&format!("SET time_zone = '{sign}{}:{:02}'", minutes.abs() / 60, minutes.abs() % 60)).await?;
+            self.encoding.offset_minutes = minutes;
+        }
+        Ok(())
     }
 }
 
@@ -96,6 +114,7 @@ impl Database for Session {
     }
 
     async fn begin(&mut self, owner: &Owner, advances: &[Advance]) -> Result<bool, DbError> {
+        self.follow_server_clock().await?;
         self.execute("START TRANSACTION").await?;
         let MySql { conn, watchdog } = &mut self.connection;
         // One row at a time: a scan would lock the rows of other tasks.
@@ -117,9 +136,14 @@ impl Database for Session {
         Ok(true)
     }
 
+    async fn definition(&mut self, table: &Table, constraint: &str) -> Result<String, DbError> {
+        let MySql { conn, watchdog } = &mut self.connection;
+        watchdog.run(catalog::definition(conn, table, constraint)).await
+    }
+
     async fn write(&mut self, rows: &Arc<Rows>, range: Range<usize>) -> Result<(), DbError> {
         for run in rows.runs(range) {
-            bulk::write(&mut self.connection, &run, self.packet_bytes_max).await?;
+            bulk::write(&mut self.connection, &run, self.encoding).await?;
         }
         Ok(())
     }

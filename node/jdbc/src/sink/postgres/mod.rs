@@ -115,6 +115,15 @@ impl Database for Postgres {
         Ok(self.watchdog.run(self.client.execute_typed(&statement, &parameters)).await? == advances.len() as u64)
     }
 
+    async fn definition(&mut self, table: &Table, constraint: &str) -> Result<String, DbError> {
+        let parameters = [(&table.sql_name as _, Type::TEXT), (&constraint as _, Type::TEXT)];
+        Ok(self
+            .watchdog
+            .run(self.client.query_typed_one(catalog::CONSTRAINT_COLUMNS, &parameters))
+            .await?
+            .try_get(0)?)
+    }
+
     async fn write(&mut self, rows: &Arc<Rows>, range: Range<usize>) -> Result<(), DbError> {
         self.watchdog.run(bulk::write(&self.client, &rows.runs(range))).await
     }
