@@ -69,7 +69,7 @@ pub(crate) enum Command {
     /// Show live connector status, with sorting and filtering; without a terminal, print one table per refresh
     #[command(after_help = top::EXAMPLES)]
     Top(top::Arguments),
-    /// Manage connectors, each of which writes a WebSocket feed to a Kafka topic
+    /// Manage connectors, which link WebSocket feeds, files and databases to Kafka
     #[command(visible_aliases = ["connectors", "conn"], subcommand)]
     Connector(connector::Command),
     /// Create or update connectors from files or a recipe; all are validated before any is changed

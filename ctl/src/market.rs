@@ -1,12 +1,8 @@
 //! A market is one definition with many symbols, which `wsctl` expands into the connectors NAME-1, NAME-2 and so on.
-//! `keys` reads the definition. `list` finds the symbols in a text that comes from a file or from `download`, with `filter`
-//! for the entries of a JSON list and `heading` for the first line of a text. `placement` divides the symbols among the connectors.
+//! `keys` reads the definition, `download` fetches its list of symbols, and `placement` divides the symbols among the connectors.
 
 mod download;
-mod filter;
-mod heading;
 mod keys;
-mod list;
 mod placement;
 
 use std::{
@@ -19,6 +15,8 @@ use std::{
 
 use twinfeed_properties::encoding::{self, Decoded};
 use twinfeed_proto::admin::Connector;
+pub(crate) use twinfeed_recipes::symbols::split;
+use twinfeed_recipes::symbols::{self, some_of};
 
 pub(crate) use self::keys::{MARKET, MARKET_NAME, SYMBOLS, forget_replaced_source, is_market};
 use self::{
@@ -31,8 +29,6 @@ use crate::{definitions::Definition, error::Error, output::Output};
 const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// A tenth of what a cluster can hold. More than this is probably a mistake in the number of symbols per connection.
 const CONNECTORS_MAX: usize = 1_000;
-/// The number of symbols that a message names.
-const SHOWN_MAX: usize = 10;
 
 /// A market's definition and its current symbols.
 pub(crate) struct Market {
@@ -77,7 +73,7 @@ impl Market {
         let settings =
             Settings::take(&name, &mut common.config).map_err(|why| invalid(why).hint("see docs/markets.md"))?;
         let (origin, listed) = match &settings.source {
-            Source::Inline(text) => (SYMBOLS.to_owned(), list::of_key(text)),
+            Source::Inline(text) => (SYMBOLS.to_owned(), symbols::of_key(text)),
             Source::File(path) => {
                 let path = common.directory.join(path);
                 (path.display().to_string(), read_file(&path).and_then(|bytes| parse(bytes, &settings)))
@@ -183,17 +179,6 @@ fn share_of(connector: &Connector) -> Vec<String> {
     split(connector.config.get(SYMBOLS).map_or("", String::as_str)).map(str::to_owned).collect()
 }
 
-/// Returns the symbols in a value of [`SYMBOLS`].
-pub(crate) fn split(value: &str) -> impl Iterator<Item = &str> {
-    value.split(',').map(str::trim).filter(|symbol| !symbol.is_empty())
-}
-
-/// Names the first few symbols, for a message.
-fn some_of(symbols: &[String]) -> String {
-    let more = if symbols.len() > SHOWN_MAX { ", ..." } else { "" };
-    format!("{}{more}", symbols[..symbols.len().min(SHOWN_MAX)].join(", "))
-}
-
 fn read_file(path: &Path) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(LIST_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
@@ -203,7 +188,7 @@ fn read_file(path: &Path) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-fn parse(bytes: Vec<u8>, settings: &Settings) -> Result<list::Listed, String> {
+fn parse(bytes: Vec<u8>, settings: &Settings) -> Result<symbols::Listed, String> {
     let text = encoding::decode(bytes).and_then(Decoded::unicode);
-    list::of_document(&text.map_err(|error| format!("line {}: {error}", error.line()))?, &settings.selection)
+    symbols::of_document(&text.map_err(|error| format!("line {}: {error}", error.line()))?, &settings.selection)
 }

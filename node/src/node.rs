@@ -255,8 +255,8 @@ async fn start(
     );
     let coordinator = coordinator.rebalancing(config.cluster.rebalance);
     let (suspect, suspects) = mpsc::channel(SUSPECTS_MAX);
-    let keys = spawn_credential_reload(prepared, &emit, spawner);
-    let topics = kafka_clients(prepared, &emit, spawner).await;
+    let keys = spawn_credential_reload(prepared, &raft, &emit, spawner);
+    let topics = kafka_clients(prepared, &emit, spawner).await.with_access(prepared.connectors.topics.clone());
     let settings = settings(prepared, topics, emit, spills);
     let fetch_cluster_id = cluster_id_fetcher(&settings);
     let taps = settings.taps.clone();
@@ -364,13 +364,19 @@ fn summarize(every: Duration, metrics: &Metrics, spawner: &Spawner) {
 }
 
 /// Starts the jobs that reload the node's certificates and the issuer's keys.
-fn spawn_credential_reload(prepared: &PreparedConfig, emit: &coordinator::Emit, spawner: &Spawner) -> IssuerKeys {
+fn spawn_credential_reload(
+    prepared: &PreparedConfig,
+    raft: &RaftHandle,
+    emit: &coordinator::Emit,
+    spawner: &Spawner,
+) -> IssuerKeys {
     let config = &prepared.config;
     if let Some(credentials) = prepared.credentials.clone() {
         let node = config.name.clone();
         let emit = emit.clone();
+        let raft = raft.clone();
         spawner.spawn(JobKind::Certificates, "certificates", |_| async move {
-            certificates::watch(credentials, node, emit).await;
+            certificates::watch(credentials, raft, node, emit).await;
             Ok(())
         });
     }

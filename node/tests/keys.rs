@@ -22,6 +22,8 @@ const RAFT: &str = "src/node/options.rs::every_key_of_the_cluster_reaches_raft";
 const WRITERS: &str = "src/node/options.rs::every_key_of_kafka_and_the_feeds_reaches_the_writers";
 const FOR_CONNECTORS: &str =
     "../chaos-tests/tests/cluster/task_behaviour/operations.rs::a_node_supplies_defaults_and_limits_the_files";
+const TEAMS: &str =
+    "../chaos-tests/tests/cluster/task_behaviour/teams.rs::a_limit_holds_for_stored_connectors_patterns_and_tables";
 const LISTENER: &str = "src/node/listeners.rs::a_listener_that_cannot_be_bound_names_its_key";
 const TLS: &str = "src/node/listeners.rs::each_listener_uses_tls_as_configured";
 const GATE: &str = "src/node/authenticator.rs::the_configured_credentials_authenticate";
@@ -467,6 +469,8 @@ const OF_A_NODE: &[KeyTest] = &[
     ),
     ("connector_defaults", FOR_CONNECTORS, "TWINFEED_CONNECTOR_DEFAULTS"),
     ("files.allow", FOR_CONNECTORS, "files.allow"),
+    ("topics.read", TEAMS, "topics.read"),
+    ("topics.write", TEAMS, "topics.write"),
     ("limits.internal_message_bytes_max", RAFT, "raft.message_bytes_max"),
     (
         "limits.admin_message_bytes_max",

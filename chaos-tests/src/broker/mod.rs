@@ -13,6 +13,7 @@ mod tokens;
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
+    path::Path,
     sync::OnceLock,
     time::{Duration, Instant},
 };
@@ -106,6 +107,15 @@ impl Broker {
         Self::start_on(&software, options, SHORT_SESSION_MS)
     }
 
+    /// Starts a dedicated broker with further lines in `server.properties`, and with the class in a file of Java source.
+    #[doc(hidden)]
+    pub fn start_with(options: &BrokerOptions, properties: &str, plugin: Option<&Path>) -> Result<Self, Error> {
+        let mut software = cached_software()?;
+        properties.clone_into(&mut software.properties);
+        plugin.map(|source| software.add_plugin(source)).transpose()?;
+        Self::start_on(&software, options, SHARED_SESSION_MS)
+    }
+
     /// Returns the broker of this test process, started on the first call. It stops with the process.
     pub fn shared() -> &'static Self {
         static SHARED: OnceLock<Broker> = OnceLock::new();
@@ -175,7 +185,7 @@ impl Broker {
             if options.guarded {
                 SecurePorts::prepare(directory, &host.to_string())?;
             }
-            Ok(properties.text(directory))
+            Ok(properties.text(directory) + &software.properties)
         })?;
         own.start()?;
         let at = |port| SocketAddr::new(host, port);

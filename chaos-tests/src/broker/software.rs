@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{Error, process};
-use crate::jars;
+use crate::{cache, jars};
 
 const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 /// Heap and collector as Kafka's own scripts set them.
@@ -34,12 +34,22 @@ pub(super) struct KafkaInstall {
     classes: Option<String>,
     features: Option<PathBuf>,
     long_lived: bool,
+    /// A directory with further classes, and further lines for `server.properties`.
+    plugins: Option<PathBuf>,
+    pub(super) properties: String,
 }
 
 impl KafkaInstall {
     /// Returns Kafka without a start-up cache.
     pub(super) fn new() -> Result<Self, Error> {
-        Ok(Self { jars: jars::directory()?, classes: None, features: None, long_lived: false })
+        Ok(Self {
+            jars: jars::directory()?,
+            classes: None,
+            features: None,
+            long_lived: false,
+            plugins: None,
+            properties: String::new(),
+        })
     }
 
     /// Returns a copy that archives its loaded classes in `directory` on a clean exit.
@@ -70,8 +80,17 @@ impl KafkaInstall {
     pub(super) fn java(&self, class: &str) -> Vec<String> {
         let options = if self.long_lived { LONG_LIVED } else { SHORT_LIVED };
         let options = options.into_iter().chain(LOGGING).map(str::to_owned).chain(self.classes.clone());
-        let class = ["-cp".to_owned(), self.jars.join("*").display().to_string(), class.to_owned()];
+        let plugins = self.plugins.as_ref().map(|directory| format!(":{}", directory.display())).unwrap_or_default();
+        let class = ["-cp".to_owned(), format!("{}/*{plugins}", self.jars.display()), class.to_owned()];
         ["java".to_owned()].into_iter().chain(options).chain(class).collect()
+    }
+
+    /// Compiles a plugin into its own directory, and puts that on the class path.
+    pub(super) fn add_plugin(&mut self, source: &Path) -> Result<(), Error> {
+        let mut javac = Command::new("javac");
+        javac.args(["-Xlint:all,-path", "-Werror", "-proc:none", "-cp"]).arg(self.jars.join("*")).arg(source);
+        self.plugins = source.parent().map(Path::to_owned);
+        cache::run(&mut javac).map_err(|error| Error::NoKafka { why: format!("{error:#}") })
     }
 
     /// Formats a node's storage. `credentials` are SCRAM users.

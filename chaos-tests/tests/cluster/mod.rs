@@ -1,6 +1,7 @@
 //! Tests of real nodes on one shared broker.
 
 mod canary;
+mod certificates;
 mod connect_rest;
 mod coverage;
 mod documents;

@@ -1,6 +1,9 @@
-//! The recipes of `deploy/examples`, built into `wsctl` and the status page (docs/venues.md).
+//! The recipes of `deploy/examples`, built into `wsctl` and the status page (docs/venues.md), and the lists of symbols
+//! that those of markets refer to.
 
 #![doc(hidden)]
+
+pub mod symbols;
 
 /// A file that `wsctl apply -f` accepts.
 #[derive(Debug)]

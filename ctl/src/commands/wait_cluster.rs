@@ -5,6 +5,7 @@ use std::time::Instant;
 use twinfeed_proto::admin::{
     ConnectorState, GetStatusRequest, GetStatusResponse, cluster_service_client::ClusterServiceClient,
 };
+use twinfeed_wire::expiry::{EXPIRED, EXPIRES};
 
 use super::{
     connector::state_word,
@@ -20,6 +21,7 @@ pub(super) async fn run(invocation: &mut Invocation) -> Result<(), Error> {
     // Fixed by the first answer, since a busy cluster always has a node that is an entry behind.
     let mut applied = None;
     let mut is_alone = false;
+    let mut near_expiry = None;
     loop {
         let call = invocation.read_within(wait.expires.saturating_duration_since(Instant::now()));
         let send = async |channel, request| ClusterServiceClient::new(channel).get_status(request).await;
@@ -28,6 +30,7 @@ pub(super) async fn run(invocation: &mut Invocation) -> Result<(), Error> {
                 let highest = status.members.iter().map(|member| member.applied_index).max().filter(|it| *it > 0);
                 applied = applied.or(highest);
                 is_alone = status.members.len() == 1;
+                near_expiry = node_problem(&status, EXPIRES);
                 obstacles(&status, applied.unwrap_or(u64::MAX))
             }
             Ok(_) => vec!["no leader has confirmed the status".to_owned()],
@@ -40,6 +43,9 @@ pub(super) async fn run(invocation: &mut Invocation) -> Result<(), Error> {
             (shown, rest) => format!("{}; and {} more", shown.join("; "), rest.len()),
         };
         wait.pause(invocation, seen).await?;
+    }
+    if let Some(problem) = near_expiry {
+        invocation.output.progress(&format!("warning: {problem}"));
     }
     let caveat = if is_alone {
         ", but has no redundancy: it has one node, and loses messages whenever that is down"
@@ -69,7 +75,13 @@ fn obstacles(status: &GetStatusResponse, applied_index: u64) -> Vec<String> {
         let why = if is_starting { state_word(connector).to_string() } else { "at risk".to_owned() };
         (is_starting || (now.at_risk && has_other_nodes)).then(|| format!("connector/{} is {why}", connector.name))
     });
-    nodes.chain(connectors).collect()
+    node_problem(status, EXPIRED).into_iter().chain(nodes).chain(connectors).collect()
+}
+
+/// Returns the first problem that begins with a node's name and these words.
+fn node_problem(status: &GetStatusResponse, words: &str) -> Option<String> {
+    let is_wanted = |text: &&String| status.members.iter().any(|it| text.starts_with(&format!("{} {words}", it.name)));
+    status.problems.iter().find(is_wanted).cloned()
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use http::Uri;
+use twinfeed_recipes::symbols::{FIELD, Filter, LIST, MATCH, Selection};
 
-use super::{filter::Filter, list::Selection};
 use crate::definitions::Config;
 
 /// The symbols of a connector, and one of the ways to list those of a market.
@@ -18,9 +18,6 @@ const PREFIX: &str = "twinfeed.market.";
 pub(super) const PER_CONNECTION: &str = "twinfeed.market.symbols.per.connection";
 const FILE: &str = "twinfeed.market.symbols.file";
 const URL: &str = "twinfeed.market.symbols.url";
-pub(super) const LIST: &str = "twinfeed.market.symbols.list";
-pub(super) const FIELD: &str = "twinfeed.market.symbols.field";
-pub(super) const MATCH: &str = "twinfeed.market.symbols.match";
 const ALL: [&str; 7] = [MARKET_NAME, PER_CONNECTION, FILE, URL, LIST, FIELD, MATCH];
 
 /// How a market finds and divides its symbols.

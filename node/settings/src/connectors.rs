@@ -1,4 +1,4 @@
-//! The node's keys for connectors: their defaults, and the files and secrets that they may use.
+//! The node's keys for connectors: their defaults, and the files, secrets and topics that they may use.
 
 use std::path::PathBuf;
 
@@ -14,12 +14,14 @@ use super::{NodeConfig, check::Checker};
 
 const DEFAULTS: &str = "connector_defaults";
 
-/// `connector_defaults`, `files.allow` and `secrets.scopes`.
+/// `connector_defaults`, `files.allow`, `secrets.scopes` and `topics.*`.
 #[derive(Debug, Clone, Default)]
 pub struct ConnectorSettings {
     pub defaults: Config,
     pub files: AllowedPaths,
     pub(super) scopes: Vec<SecretScope>,
+    #[doc(hidden)]
+    pub topics: kafka::TopicAccess,
 }
 
 pub(super) fn read(checker: &mut Checker<'_>, config: &NodeConfig) -> ConnectorSettings {
@@ -33,7 +35,9 @@ pub(super) fn read(checker: &mut Checker<'_>, config: &NodeConfig) -> ConnectorS
     let mut denied: Vec<PathBuf> = vec![config.data_dir.clone(), config.secrets.file_root.clone()];
     denied.extend(own.into_iter().flat_map(|(certificate, key)| [certificate, key]).chain(authority));
     let files = AllowedPaths { allowed: checker.list("files.allow", path), denied };
-    ConnectorSettings { defaults, files, scopes: checker.list("secrets.scopes", |rule| Ok(vec![rule.parse()?])) }
+    let scopes = checker.list("secrets.scopes", |rule| Ok(vec![rule.parse()?]));
+    let [read, write] = ["topics.read", "topics.write"].map(|key| checker.list(key, |rule| Ok(vec![rule.parse()?])));
+    ConnectorSettings { defaults, files, scopes, topics: kafka::TopicAccess { read, write } }
 }
 
 /// Converters are checked with the connectors that use them: a default that every connector replaces does no harm.

@@ -77,7 +77,7 @@ const fn milliseconds(min: u64, max: u64) -> Shape {
 pub(super) const TLS_MODES: [&str; 3] = ["off", "optional", "required"];
 
 /// All keys, in the order of the documentation.
-pub(super) const KEYS: [Key; 57] = [
+pub(super) const KEYS: [Key; 59] = [
     Key {
         path: "name",
         shape: Shape::Name,
@@ -335,6 +335,18 @@ pub(super) const KEYS: [Key; 57] = [
         shape: Shape::List,
         default: "[]",
         doc: "Directories, or single files, that file connectors and SQLite databases may use on this node. Any user who may create a connector can read and write everything below them. The node's data, TLS files and secrets are never allowed.",
+    },
+    Key {
+        path: "topics.read",
+        shape: Shape::Rules,
+        default: "[]",
+        doc: "Topics that certain connectors may read, as `connectors=topics`: `[\"team-a-*=team-a.*,prices\"]`. A connector that a rule of this key or of `topics.write` names may use only the topics of its rules. Any other connector may use all topics.",
+    },
+    Key {
+        path: "topics.write",
+        shape: Shape::Rules,
+        default: "[]",
+        doc: "Topics that certain connectors may write to, in the form of `topics.read`. It also applies to routed topics, dead letters, gap reports and `offsets.storage.topic`.",
     },
     Key {
         path: "secrets.env_prefix",

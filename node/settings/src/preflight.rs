@@ -123,6 +123,9 @@ fn node_credentials(findings: &mut Findings<'_>, config: &NodeConfig) -> Option<
     if certificate.not_after <= SystemTime::now() {
         let advice = "renew it with `twinfeed tls renew`";
         findings.warnings.push(format!("the certificate {path} has expired, so peers will reject it; {advice}"));
+    } else if let Some(expiry) = credentials.expiry() {
+        let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        findings.warnings.extend(expiry.problem("this node", now_s));
     }
     Some(credentials)
 }

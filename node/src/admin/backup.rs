@@ -70,6 +70,7 @@ impl Admin {
 
     /// Adds what the cluster lacks of a backup. A restore that was interrupted is completed by the next.
     pub(crate) async fn restore(&self, caller: &Caller, file: Vec<u8>, is_dry_run: bool) -> Result<Restored, Error> {
+        caller.note_dry_run(is_dry_run);
         self.check_backup_key()?;
         let keys = self.backup_keys.clone();
         let backup = blocking(move || Ok(Backup::from_file(&file, &keys))).await?;

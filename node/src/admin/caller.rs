@@ -26,6 +26,7 @@ struct CallDetails {
     subject: OnceLock<(&'static str, String)>,
     change: OnceLock<AuditedChange>,
     is_stale: AtomicBool,
+    is_dry_run: AtomicBool,
 }
 
 impl Caller {
@@ -50,6 +51,14 @@ impl Caller {
     /// Records the change that is about to be made.
     pub(super) fn note_change(&self, change: AuditedChange) {
         let _ = self.details.change.set(change);
+    }
+
+    pub(crate) fn note_dry_run(&self, is_dry_run: bool) {
+        self.details.is_dry_run.store(is_dry_run, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_dry_run(&self) -> bool {
+        self.details.is_dry_run.load(Ordering::Relaxed)
     }
 
     pub(super) fn note_stale(&self) {

@@ -184,6 +184,7 @@ impl Admin {
 
     /// Deletes a connector.
     pub(crate) async fn delete(&self, caller: &Caller, name: &str, options: ChangeOptions<'_>) -> Result<(), Error> {
+        caller.note_dry_run(options.is_dry_run);
         caller.access(name)?;
         let expected_revision = revision_of(options.etag)?;
         if options.is_dry_run {
@@ -300,6 +301,7 @@ pub(crate) fn find_connector<'a>(snapshot: &'a ClusterSnapshot, name: &str) -> R
 
 /// Makes the checks that need neither the cluster nor a parsed configuration.
 fn check_request(caller: &Caller, name: &str, config: &Config, options: ChangeOptions<'_>) -> Result<(), Error> {
+    caller.note_dry_run(options.is_dry_run);
     caller.access(name)?;
     check_request_id(options.request_id)?;
     check_size(name, config)

@@ -80,6 +80,7 @@ impl Admin {
         request_id: &str,
         is_dry_run: bool,
     ) -> Result<(ClusterSnapshot, u32), Error> {
+        caller.note_dry_run(is_dry_run);
         check_request_id(request_id)?;
         let snapshot = self.confirmed_snapshot().await?;
         let from = snapshot.state.cluster_version();

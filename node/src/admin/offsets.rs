@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use twinfeed_cluster::health::ClusterSnapshot;
 use twinfeed_connectors::{Connector, JsonObject, Source, TaskError, TopicPartition};
 use twinfeed_kafka::kafka::{
-    self, TopicCreation,
+    self, TopicCreation, TopicUse,
     task::{GroupOffset, SinkGroup, SourceOffsets, TaskProducer, blocking, consumer_settings, fence},
 };
 use twinfeed_model::{
@@ -21,6 +21,7 @@ use twinfeed_model::{
     restore::SavedConnector,
     spec::TaskSpec,
 };
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{Admin, Caller, Error, Subject, audit::AuditedChange, find_connector, tasks};
 
@@ -41,10 +42,10 @@ pub(crate) struct ConnectorOffset {
     pub(crate) offset: Option<JsonObject>,
 }
 
-/// The offsets of one connector. Its methods block.
-struct OffsetStore {
+/// The offsets of one connector. Its synchronous methods block.
+pub(super) struct OffsetStore {
     name: String,
-    spec: TaskSpec,
+    pub(super) spec: TaskSpec,
     options: kafka::Options,
     /// A source's offsets topic.
     topic: String,
@@ -67,8 +68,7 @@ impl Admin {
         name: &str,
     ) -> Result<Vec<ConnectorOffset>, Error> {
         let Some(store) = self.offset_store(snapshot, name)? else { return Ok(Vec::new()) };
-        let topics = kafka::existing_topics(&store.options, [store.topic.clone()].into()).await;
-        let has_topic = !topics.map_err(|error| kafka::task::task_error(&error))?.is_empty();
+        let has_topic = store.has_topic().await?;
         Ok(blocking(move || match &store.spec.connector {
             Connector::Source(_) if !has_topic => Ok(Vec::new()),
             Connector::Source(_) => store.source_offsets(),
@@ -136,9 +136,15 @@ impl Admin {
         blocking(restore).await?
     }
 
-    fn offset_store(&self, snapshot: &ClusterSnapshot, name: &str) -> Result<Option<OffsetStore>, Error> {
+    /// Refuses a connector that was stored before its topics were limited.
+    pub(super) fn offset_store(&self, snapshot: &ClusterSnapshot, name: &str) -> Result<Option<OffsetStore>, Error> {
         let state = &snapshot.state;
-        self.offset_store_of(state.cluster_id(), state.cluster_name(), name, &find_connector(snapshot, name)?.config)
+        let config = &find_connector(snapshot, name)?.config;
+        let Some(store) = self.offset_store_of(state.cluster_id(), state.cluster_name(), name, config)? else {
+            return Ok(None);
+        };
+        let errors = store.options.topics.access().task_errors(name, config, &store.spec, wall_ms());
+        errors.first().map_or(Ok(Some(store)), |first| Err(Error::invalid_field("config", &first.message)))
     }
 
     fn offset_store_of(
@@ -170,7 +176,12 @@ impl From<TaskError> for Error {
 }
 
 impl OffsetStore {
-    fn source_log(&self) -> Result<SourceOffsets, TaskError> {
+    pub(super) async fn has_topic(&self) -> Result<bool, TaskError> {
+        let topics = kafka::existing_topics(&self.options, [self.topic.clone()].into()).await;
+        Ok(!topics.map_err(|error| kafka::task::task_error(&error))?.is_empty())
+    }
+
+    pub(super) fn source_log(&self) -> Result<SourceOffsets, TaskError> {
         SourceOffsets::open(
             &self.options,
             &self.topic,
@@ -205,7 +216,8 @@ impl OffsetStore {
         let settings = consumer_settings(&self.name, &self.spec.consumer_overrides);
         let (settings, _) = settings.map_err(|_| TaskError::Failed("consumer.override.* is invalid".to_owned()))?;
         let group = SinkGroup::open(&self.options, &settings)?;
-        let partitions = group.partitions(&self.spec.topics)?.into_iter().collect();
+        let mut partitions = Vec::from_iter(group.partitions(&self.spec.topics)?);
+        partitions.retain(|it| self.options.topics.access().allows(&self.name, TopicUse::Read, &it.topic));
         Ok((group, partitions))
     }
 

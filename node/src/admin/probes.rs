@@ -30,7 +30,7 @@ impl Admin {
                 &format!("must be from {} to {}", SECONDS.start(), SECONDS.end()),
             ));
         }
-        let (Validated::Stream(spec), _) = self.validate(name, config).await? else {
+        let (Validated::Stream(spec), _) = self.validate_for_any_topics(name, config).await? else {
             return Err(Error::precondition(
                 "NO_FEED",
                 format!("{name} reads no WebSocket feed, so there is nothing to probe"),

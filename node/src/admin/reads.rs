@@ -9,6 +9,7 @@ use twinfeed_cluster::{
     raft::{RaftHandle, RaftStatus},
 };
 use twinfeed_model::report::{ClusterView, NodeReport};
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{Admin, Caller, Error};
 
@@ -133,4 +134,5 @@ pub(crate) fn snapshot(raft: &RaftHandle, view: ClusterView, workers: impl FnOnc
     };
     ClusterSnapshot::new(state, RaftPosition { node_id, leader, term, applied_index, voters }, view, own)
         .with_clocks(raft.clocks_ahead_ms())
+        .with_expiries(raft.certificate_expiries(), wall_ms() / 1_000)
 }

@@ -6,16 +6,24 @@ use std::{
 };
 
 use twinfeed_cluster::health::Condition;
-use twinfeed_connectors::TaskError;
+use twinfeed_connectors::{Connector, TaskError};
 use twinfeed_kafka::kafka::{
-    self,
+    self, TopicUse,
     record::{HEADER_KEY, Stamp, stream_id},
     task::{Consumed, Fetcher, SinkGroup, blocking, consumer_settings},
 };
-use twinfeed_model::{classes::task_class, connector::Config, spec::TopicSelection, spec_keys::DEAD_LETTER_TOPIC};
+use twinfeed_model::{
+    connector::Config,
+    spec::{TopicSelection, check_topic_name},
+    spec_keys::DEAD_LETTER_TOPIC,
+};
 
-use super::{Admin, Caller, Error, find_connector, offsets::KAFKA_UNAVAILABLE};
+use super::{
+    Admin, Caller, Error, find_connector,
+    offsets::{KAFKA_UNAVAILABLE, OffsetStore},
+};
 
+const CONNECTOR_HEADER: &str = "__connect.errors.connector.name";
 const RECORDS_MAX: usize = 20;
 /// How far from the end of each partition the search goes, step by step, until it has enough records. Transaction markers and the
 /// records of other streams also have offsets.
@@ -24,7 +32,7 @@ const FETCH_BYTES_MAX: usize = 4 << 20;
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Admin {
-    /// Returns the newest committed records, newest first. Of a stream, only those that it has written are returned.
+    /// Returns the newest committed records, newest first: those that a source has written, or those that a sink may read.
     pub(crate) async fn recent_records(
         &self,
         caller: &Caller,
@@ -33,18 +41,24 @@ impl Admin {
     ) -> Result<Vec<Consumed>, Error> {
         let snapshot = self.read_connector(caller, name).await?;
         let connector = find_connector(&snapshot, name)?;
-        let topics = match connector.config.get(DEAD_LETTER_TOPIC).filter(|topic| !topic.trim().is_empty()) {
+        let letters =
+            connector.config.get(DEAD_LETTER_TOPIC).map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
+        let topics = match &letters {
             _ if !wants_dead_letters => Condition::of(&snapshot, connector).topic(),
             Some(topic) => topic.clone(),
             None => return Err(Error::precondition("NO_DEAD_LETTERS", format!("{name} has no {DEAD_LETTER_TOPIC}"))),
         };
+        let topics = topics.split(',').map(str::trim).filter(|topic| check_topic_name(topic).is_ok());
+        let topics = TopicSelection::Names(topics.map(str::to_owned).collect());
         let stream = stream_id(snapshot.state.cluster_id(), name, connector.created);
-        let stream = task_class(&connector.config).is_none().then_some(stream);
-        let is_name = |topic: &&str| {
-            !topic.is_empty() && topic.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it))
-        };
-        let topics =
-            TopicSelection::Names(topics.split(',').map(str::trim).filter(is_name).map(str::to_owned).collect());
+        let store = self.offset_store(&snapshot, name)?;
+        let is_source = |store: &OffsetStore| matches!(store.spec.connector, Connector::Source(_));
+        if let Some(store) = store.as_ref().filter(|it| is_source(it))
+            && !store.has_topic().await?
+        {
+            return Ok(Vec::new());
+        }
+        let name = name.to_owned();
         let unavailable = |text: String| Error::Unavailable { reason: KAFKA_UNAVAILABLE, text };
         let options = self.kafka.clone().ok_or_else(|| unavailable("this node does not use Kafka".to_owned()))?;
         let busy = |_| unavailable("this node is busy with other probes and reads; try again".to_owned());
@@ -52,7 +66,17 @@ impl Admin {
         let permit = self.probes.clone().try_acquire_owned().map_err(busy)?;
         let read = blocking(move || {
             let _permit = permit;
-            read_newest(&options, &topics, stream)
+            match store {
+                None => read_newest(&options, &topics, |it| stream_of(it) == Some(stream)),
+                Some(store) if is_source(&store) => {
+                    let is_wanted = |topic: &str| (letters.as_deref() == Some(topic)) == wants_dead_letters;
+                    store.source_log()?.newest_records(RECORDS_MAX, is_wanted)
+                }
+                Some(_) => read_newest(&options, &topics, |it| match header(it, CONNECTOR_HEADER) {
+                    Some(writer) if wants_dead_letters => writer == name.as_bytes(),
+                    _ => options.topics.access().allows(&name, TopicUse::Read, &it.origin.topic),
+                }),
+            }
         });
         Ok(read.await?)
     }
@@ -61,7 +85,7 @@ impl Admin {
 fn read_newest(
     options: &kafka::Options,
     topics: &TopicSelection,
-    stream: Option<u64>,
+    is_shown: impl Fn(&Consumed) -> bool,
 ) -> Result<Vec<Consumed>, TaskError> {
     let (settings, _) = consumer_settings("", &Config::new()).expect("the default settings are valid");
     let group = SinkGroup::open(options, &settings)?;
@@ -79,9 +103,7 @@ fn read_newest(
         }
         let from = unread.iter().map(|(at, end)| (at.clone(), starts[at].max(end - depth))).collect();
         let fetcher = Fetcher::open(options, &settings, &from)?;
-        let is_wanted = |it: &Consumed| {
-            it.offset < ends[&it.origin] - searched && stream.is_none_or(|id| stream_of(it) == Some(id))
-        };
+        let is_wanted = |it: &Consumed| it.offset < ends[&it.origin] - searched && is_shown(it);
         while !unread.is_empty() {
             if began.elapsed() > READ_TIMEOUT {
                 let late = || TaskError::Unavailable("Kafka has not returned the records in time".to_owned());
@@ -99,6 +121,9 @@ fn read_newest(
 }
 
 fn stream_of(consumed: &Consumed) -> Option<u64> {
-    let (_, header) = consumed.record.headers.iter().rfind(|(name, _)| &**name == HEADER_KEY)?;
-    Some(Stamp::decode(header.as_ref()?)?.stream)
+    Some(Stamp::decode(header(consumed, HEADER_KEY)?)?.stream)
+}
+
+fn header<'a>(consumed: &'a Consumed, wanted: &str) -> Option<&'a [u8]> {
+    consumed.record.headers.iter().rfind(|(name, _)| &**name == wanted)?.1.as_deref()
 }

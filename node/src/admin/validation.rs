@@ -13,6 +13,7 @@ use twinfeed_model::{
     spec::{ConnectorSpec, FieldError, TaskSpec, Warning},
     spec_keys::{MESSAGE_BYTES_MAX, TOPIC_GROUPS, TRANSFORMS},
 };
+use twinfeed_runtime::clock::wall_ms;
 
 use super::{Admin, Error, Limits, tasks};
 
@@ -42,6 +43,21 @@ impl Validated {
 impl Admin {
     /// Checks a configuration as it would be stored through this node.
     pub(crate) async fn validate(&self, name: &str, config: &Config) -> Result<(Validated, Vec<Warning>), Error> {
+        let (spec, warnings) = self.validate_for_any_topics(name, config).await?;
+        let errors = match (&self.kafka, &spec) {
+            (Some(kafka), Validated::Stream(spec)) => kafka.topics.access().stream_errors(spec, wall_ms()),
+            (Some(kafka), Validated::Tasks(spec)) => kafka.topics.access().task_errors(name, config, spec, wall_ms()),
+            (None, _) => Vec::new(),
+        };
+        if errors.is_empty() { Ok((spec, warnings)) } else { Err(Error::invalid_config(name, errors)) }
+    }
+
+    /// Like [`Self::validate`], for a probe, which does not use Kafka.
+    pub(super) async fn validate_for_any_topics(
+        &self,
+        name: &str,
+        config: &Config,
+    ) -> Result<(Validated, Vec<Warning>), Error> {
         let config = with_defaults(config, &self.defaults);
         let validated = validate(name, &config, self.limits)?;
         let errors = timeout(SECRETS_TIMEOUT, self.forbidden_secrets(name, &config)).await.unwrap_or_default();

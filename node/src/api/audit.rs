@@ -1,4 +1,4 @@
-//! The audit log: every requested change and every denied call, written as a log line and as an event.
+//! The audit log: every requested change, read of messages and denied call, written as a log line and as an event.
 
 use std::{
     collections::BTreeMap,
@@ -50,10 +50,11 @@ impl Audit {
         Self { events, node, began: Instant::now(), denied: Arc::new(Mutex::new(denied)) }
     }
 
-    /// Records a requested change. Successful dry runs are not recorded.
+    /// Records a requested change. A dry run is none, even if it is refused.
     pub(super) fn changed(&self, caller: &Caller, origin: &CallOrigin, method: &str, refusal: Option<&str>) {
         let change = match (caller.change(), refusal) {
             (None, None) => return,
+            _ if caller.is_dry_run() => return,
             (change, _) => change.cloned().unwrap_or_default(),
         };
         let outcome = truncate(refusal.unwrap_or("done"), OUTCOME_MAX);
@@ -61,6 +62,12 @@ impl Audit {
         let reported = [("before", before), ("after", after), ("outcome", outcome)];
         let call = AuditedCall { principal: Some(&caller.principal), origin, method, subject: caller.subject() };
         self.record(event("audit.change"), call, reported);
+    }
+
+    /// Records a request for a connector's messages.
+    pub(super) fn read(&self, caller: &Caller, origin: &CallOrigin, method: &str, outcome: &str) {
+        let call = AuditedCall { principal: Some(&caller.principal), origin, method, subject: caller.subject() };
+        self.record(event("audit.read"), call, [("outcome", truncate(outcome, OUTCOME_MAX))]);
     }
 
     /// Records a denied call.

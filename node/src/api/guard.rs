@@ -30,6 +30,8 @@ use crate::admin::{Admin, Caller};
 
 /// With the value `true`: in a request, asks for a read from this node's own state; in a response, marks such a read.
 const STALE: &str = "twinfeed-stale";
+/// The method whose permission every call needs that returns messages, also those of the status page.
+const READS_MESSAGES: &str = "TapConnector";
 /// Rate limit per identity: far above normal use, and far below what would load a node.
 const CALLS_BURST: u32 = 2_000;
 const CALLS_PER_SECOND: f64 = 1_000.0;
@@ -220,7 +222,7 @@ impl AdmittedCall {
         }
     }
 
-    /// Ends the call's span, and writes changes and denials to the audit log.
+    /// Ends the call's span, and writes changes, reads of messages and denials to the audit log.
     pub(super) fn end(&self, ending: CallOutcome<'_>) {
         let Some(caller) = &self.caller else { return };
         // Only success proves that the subject is a name, and not a secret typed in its place.
@@ -243,6 +245,8 @@ impl AdmittedCall {
                 self.audit.changed(caller, &self.origin, name, Some(why))
             }
             CallOutcome::Done if self.method.changes => self.audit.changed(caller, &self.origin, name, None),
+            CallOutcome::Done if name == READS_MESSAGES => self.audit.read(caller, &self.origin, name, "done"),
+            CallOutcome::Refused(why) if name == READS_MESSAGES => self.audit.read(caller, &self.origin, name, why),
             CallOutcome::Done | CallOutcome::Refused(_) => {}
         }
     }

@@ -1,23 +1,19 @@
-//! Reloads the node's certificates when their files change, and warns before the certificate expires. New files apply to
+//! Reloads the node's certificates when their files change, and warns before their chain expires. New files apply to
 //! new connections. Invalid files are ignored and reported once.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, SystemTime},
-};
+use std::{collections::BTreeMap, time::Duration};
 
-use twinfeed_cluster::coordinator::Emit;
+use twinfeed_cluster::{coordinator::Emit, raft::RaftHandle};
 use twinfeed_model::event::Event;
 use twinfeed_runtime::clock::wall_ms;
-use twinfeed_wire::Credentials;
+use twinfeed_wire::{Credentials, expiry::Expiry};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// Expiry is reported once a day from this long before it. The `CertificateExpires` alert has the same threshold.
-const WARN_BEFORE: Duration = Duration::from_secs(14 * 24 * 60 * 60);
+/// A near expiry is reported once a day.
+const DAY_S: u64 = 24 * 60 * 60;
 
 /// Runs until it is dropped.
-pub(super) async fn watch(credentials: Credentials, node: String, emit: Emit) {
+pub(super) async fn watch(credentials: Credentials, raft: RaftHandle, node: String, emit: Emit) {
     let event = |kind: &str, message: String| {
         let kind = kind.to_owned();
         let node = node.clone();
@@ -43,11 +39,11 @@ pub(super) async fn watch(credentials: Credentials, node: String, emit: Emit) {
                 }
             }
         }
-        let ends = credentials.certificate().map(|certificate| certificate.not_after);
-        if let Some(left) = ends.and_then(|ends| notices.expiry_warning(ends, SystemTime::now())) {
-            let days = left.as_secs() / DAY.as_secs();
-            let what = "renew it with `twinfeed tls renew`, or other nodes will refuse new connections";
-            event("certificate.expires", format!("this node's certificate expires in {days} days: {what}"));
+        let now_s = wall_ms() / 1_000;
+        let expiry = credentials.expiry().filter(|expiry| expiry.is_near(now_s));
+        raft.set_certificate_expiry(expiry);
+        if let Some(warning) = expiry.and_then(|expiry| notices.expiry_warning(expiry, now_s)) {
+            event("certificate.expires", warning);
         }
     }
 }
@@ -61,7 +57,8 @@ fn chain(error: &dyn std::error::Error) -> String {
 struct Notices {
     /// The last reload error, and whether it was reported.
     refused: Option<(String, bool)>,
-    expiry_reported_at: Option<SystemTime>,
+    /// When the next warning about the expiry is due, in seconds since 1970.
+    expiry_due_s: u64,
 }
 
 impl Notices {
@@ -77,15 +74,11 @@ impl Notices {
         }
     }
 
-    /// Returns the remaining validity if an expiry warning is due.
-    fn expiry_warning(&mut self, ends: SystemTime, now: SystemTime) -> Option<Duration> {
-        let left = ends.duration_since(now).unwrap_or_default();
-        let reported = self.expiry_reported_at.is_some_and(|at| now.duration_since(at).unwrap_or_default() < DAY);
-        if left > WARN_BEFORE || reported {
-            return None;
-        }
-        self.expiry_reported_at = Some(now);
-        Some(left)
+    /// Returns a warning if one is due.
+    fn expiry_warning(&mut self, expiry: Expiry, now_s: u64) -> Option<String> {
+        let warning = expiry.problem("this node", now_s).filter(|_| now_s >= self.expiry_due_s)?;
+        self.expiry_due_s = now_s + DAY_S;
+        Some(warning)
     }
 }
 
@@ -103,12 +96,9 @@ mod tests {
     #[test]
     fn expiry_is_reported_daily_in_the_last_two_weeks() {
         let mut notices = Notices::default();
-        let ends = SystemTime::UNIX_EPOCH + 100 * DAY;
-        let mut reported = |at: Duration| notices.expiry_warning(ends, SystemTime::UNIX_EPOCH + at);
-        assert_eq!(reported(80 * DAY), None);
-        assert_eq!(reported(90 * DAY), Some(10 * DAY));
-        assert_eq!(reported(90 * DAY + POLL_INTERVAL), None);
-        assert_eq!(reported(91 * DAY), Some(9 * DAY));
-        assert_eq!(reported(101 * DAY), Some(Duration::ZERO), "also after expiry");
+        let expiry = Expiry { at_s: 100 * DAY_S, is_of_ca: false };
+        let times_s = [80 * DAY_S, 90 * DAY_S, 90 * DAY_S + 1, 91 * DAY_S, 101 * DAY_S];
+        let has_expired = times_s.map(|at_s| notices.expiry_warning(expiry, at_s).map(|it| it.contains("expired at")));
+        assert_eq!(has_expired, [None, Some(false), None, Some(false), Some(true)]);
     }
 }

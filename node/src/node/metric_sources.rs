@@ -1,7 +1,5 @@
 //! Supplies the metrics with their data: this node's reports, and the health model's verdicts.
 
-use std::time::SystemTime;
-
 use twinfeed_cluster::{health::Condition, raft::RaftHandle};
 use twinfeed_model::task::{TaskId, TaskPhase, TaskReport};
 use twinfeed_runtime::supervise::JobError;
@@ -46,7 +44,7 @@ pub(super) fn connect(metrics: &Metrics, admin: &Admin, worker: &Worker, credent
             },
             peers: peers.collect(),
             relay: RelayFacts { sent: relayed.sent(), received: relayed.received() },
-            certificate_ends_s: certificate_ends_s(credentials.as_ref()),
+            certificate_ends_s: credentials.as_ref().and_then(Credentials::expiry).map(|it| it.at_s as f64),
         }
     });
 }
@@ -68,11 +66,6 @@ fn task_facts(id: &str, report: &TaskReport) -> Option<TaskFacts> {
         last_commit_ms: report.last_commit_ms,
         last_gap_ms: report.last_gap_ms,
     })
-}
-
-fn certificate_ends_s(credentials: Option<&Credentials>) -> Option<f64> {
-    let ends = credentials?.certificate()?.not_after;
-    ends.duration_since(SystemTime::UNIX_EPOCH).ok().map(|since| since.as_secs_f64())
 }
 
 /// Counts the leader changes that this node sees.

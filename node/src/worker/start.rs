@@ -16,6 +16,7 @@ use twinfeed_model::{
     spec_keys::MESSAGE_BYTES_LARGEST,
 };
 use twinfeed_runtime::{
+    clock::wall_ms,
     faults::{self, Bug},
     supervise::Spawner,
 };
@@ -76,7 +77,7 @@ pub(super) enum StartError {
     #[error("producer.override.*: timed out resolving references")]
     ResolveTimeout,
     #[error("{}", list(.errors, |error| format!("{} ({})", error.message, error.hint)))]
-    RefusedOverrides { errors: Vec<FieldError> },
+    Refused { errors: Vec<FieldError> },
     #[error(transparent)]
     KafkaOptions(#[from] kafka::Error),
 }
@@ -128,6 +129,10 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
     let since = spec.since;
     let spec = parsed(connector)?;
     check_relay(settings, &spec)?;
+    let errors = settings.topics.access().stream_errors(&spec, wall_ms());
+    if !errors.is_empty() {
+        return Err(StartError::Refused { errors });
+    }
     let message_bytes_max = spec.feed.message_bytes_max;
     let stream = stream_id(state, connector);
     let policy = RecordPolicy::of(&connector.config);
@@ -235,8 +240,8 @@ pub(super) async fn kafka_of(
     let resolved = dial.secret_reader().resolve_all(&spec.producer_overrides);
     let resolved = tokio::time::timeout(RESOLVE_TIMEOUT, resolved).await.map_err(|_| StartError::ResolveTimeout)?;
     let given = resolved.map_err(|error| StartError::UnresolvedOverride { why: error.to_string() })?;
-    let accepted = kafka::overrides(&given, spec.feed.message_bytes_max)
-        .map_err(|errors| StartError::RefusedOverrides { errors })?;
+    let accepted =
+        kafka::overrides(&given, spec.feed.message_bytes_max).map_err(|errors| StartError::Refused { errors })?;
     options.properties.extend(accepted.properties);
     Ok(options)
 }

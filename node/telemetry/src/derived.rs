@@ -381,7 +381,7 @@ fn cluster(encoder: &mut DescriptorEncoder<'_>, facts: &Facts) -> Result<(), Err
         sample(metric.encode_family(&vec![("direction", direction)])?, &Value::Count(bytes))?;
     }
     if let Some(ends) = facts.certificate_ends_s {
-        let help = "Unix time at which this node's certificate expires";
+        let help = "Unix time of the earliest expiry of this node's certificate and its CAs";
         let metric =
             encoder.encode_descriptor("certificate_expiry_timestamp_seconds", help, None, MetricType::Gauge)?;
         sample(metric, &Value::Gauge(ends))?;

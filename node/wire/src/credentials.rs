@@ -16,6 +16,7 @@ use rustls::{
 use crate::{
     certificate::Certificate,
     error::Error,
+    expiry::Expiry,
     pem::{self, unusable},
 };
 
@@ -39,6 +40,7 @@ pub struct Credentials {
 /// The last valid contents of the files, parsed.
 pub(crate) struct LoadedCredentials {
     pem: PemContents,
+    expiry: Option<Expiry>,
     pub(crate) own: Option<(Arc<CertifiedKey>, Certificate)>,
     pub(crate) roots: Arc<RootCertStore>,
     /// Whether a CA file is configured, so that clients can present certificates.
@@ -96,6 +98,12 @@ impl Credentials {
         self.current().own.as_ref().map(|(_, certificate)| certificate.clone())
     }
 
+    /// Returns the earliest expiry in the chain of the local certificate.
+    #[doc(hidden)]
+    pub fn expiry(&self) -> Option<Expiry> {
+        self.current().expiry
+    }
+
     pub(crate) fn current(&self) -> Arc<LoadedCredentials> {
         self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -124,10 +132,12 @@ impl LoadedCredentials {
             }
             _ => None,
         };
+        let mut chain = own.as_ref().map(|(certified, _)| certified.cert.clone());
         let mut roots = RootCertStore::empty();
         match (&files.authority, &pem.authority) {
             (Some(path), Some(text)) => {
                 for certificate in pem::certificates(path, text)? {
+                    chain.iter_mut().for_each(|chain| chain.push(certificate.clone()));
                     let added = roots.add(certificate);
                     added.map_err(|error| unusable(path, format!("holds an unusable certificate: {error}")))?;
                 }
@@ -135,6 +145,13 @@ impl LoadedCredentials {
             _ => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
         }
         let has_authority = files.authority.is_some();
-        Ok(Self { pem, own, roots: Arc::new(roots), has_ca: has_authority, provider })
+        Ok(Self {
+            pem,
+            expiry: chain.as_deref().and_then(Expiry::of),
+            own,
+            roots: Arc::new(roots),
+            has_ca: has_authority,
+            provider,
+        })
     }
 }

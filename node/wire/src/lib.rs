@@ -15,6 +15,8 @@ mod credentials;
 mod deprecated;
 mod dialer;
 mod error;
+#[doc(hidden)]
+pub mod expiry;
 mod identity;
 mod listener;
 mod pem;

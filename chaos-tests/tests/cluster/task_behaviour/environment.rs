@@ -119,24 +119,28 @@ impl Environment {
 
     /// Returns the committed records of a topic's first partition; none if it does not exist.
     pub(super) fn records(&self, topic: &str) -> Vec<Record> {
-        let mut config = ClientConfig::new();
-        config.set("bootstrap.servers", Broker::shared().bootstrap()).set("group.id", "task-behaviour");
-        config.set("enable.auto.commit", "false").set("enable.partition.eof", "true").set("fetch.wait.max.ms", "10");
-        let consumer: BaseConsumer = config.create().unwrap();
-        let mut assignment = TopicPartitionList::new();
-        assignment.add_partition_offset(&self.name(topic), 0, Offset::Beginning).unwrap();
-        consumer.assign(&assignment).unwrap();
-        let text = |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned();
-        let mut records = Vec::new();
-        while let Some(Ok(message)) = consumer.poll(Duration::from_secs(2)) {
-            let headers = message.headers().into_iter().flat_map(|headers| headers.iter());
-            let headers = headers.map(|header| (header.key.to_owned(), text(header.value))).collect();
-            records.push(Record { key: text(message.key()), value: text(message.payload()), headers });
-        }
-        records
+        records_in(Broker::shared().bootstrap(), &self.name(topic))
     }
 
     pub(super) fn wait_values(&self, topic: &str, expected: &[&str]) {
         self.wait_equal(&expected, || self.records(topic).into_iter().map(|record| record.value).collect::<Vec<_>>());
     }
+}
+
+pub(super) fn records_in(bootstrap: &str, topic: &str) -> Vec<Record> {
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", bootstrap).set("group.id", "task-behaviour");
+    config.set("enable.auto.commit", "false").set("enable.partition.eof", "true").set("fetch.wait.max.ms", "10");
+    let consumer: BaseConsumer = config.create().unwrap();
+    let mut assignment = TopicPartitionList::new();
+    assignment.add_partition_offset(topic, 0, Offset::Beginning).unwrap();
+    consumer.assign(&assignment).unwrap();
+    let text = |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned();
+    let mut records = Vec::new();
+    while let Some(Ok(message)) = consumer.poll(Duration::from_secs(2)) {
+        let headers = message.headers().into_iter().flat_map(|headers| headers.iter());
+        let headers = headers.map(|header| (header.key.to_owned(), text(header.value))).collect();
+        records.push(Record { key: text(message.key()), value: text(message.payload()), headers });
+    }
+    records
 }

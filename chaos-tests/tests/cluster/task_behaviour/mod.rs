@@ -15,5 +15,8 @@ mod originals;
 mod registry;
 mod secrets;
 mod standalone;
+mod teams;
 mod threads;
+mod topic_policy;
+mod transactions;
 mod workers;

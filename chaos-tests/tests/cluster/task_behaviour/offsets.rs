@@ -2,14 +2,22 @@
 
 use std::{fs, process::Command};
 
-use rdkafka::producer::Producer as _;
+use rdkafka::{
+    ClientConfig, Offset, TopicPartitionList,
+    admin::{AdminClient, AdminOptions},
+    client::DefaultClientContext,
+    producer::Producer as _,
+};
 use serde_json::{Value, json};
 use twinfeed_chaos::{
     broker::Broker,
     harness::{binary, delete_topic},
 };
 
-use super::{environment::TIMEOUT, fixture::Fixture};
+use super::{
+    environment::{TIMEOUT, database, jdbc},
+    fixture::Fixture,
+};
 
 fn file_sink(fixture: &Fixture) -> Value {
     json!({
@@ -191,4 +199,83 @@ fn a_running_sink_never_overwrites_an_offset_that_was_set_in_its_group() {
     fixture.set_group_offset("sink", "in", 1);
     assert!(fixture.rest("POST", ("sink", "/tasks/0/restart"), None).status < 300);
     fixture.wait_file("out", "a\nb\nb\n");
+}
+
+/// Deletes all records of a topic, as its retention would.
+fn expire(topic: &str) {
+    let admin: AdminClient<DefaultClientContext> =
+        ClientConfig::new().set("bootstrap.servers", Broker::shared().bootstrap()).create().unwrap();
+    let mut ends = TopicPartitionList::new();
+    ends.add_partition_offset(topic, 0, Offset::End).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    runtime.block_on(admin.delete_records(&ends, &AdminOptions::new())).unwrap().elements()[0].error().unwrap();
+}
+
+#[test]
+fn a_source_warns_of_offsets_that_can_expire_and_reports_only_those_that_have() {
+    let fixture = Fixture::start(1);
+    let database = database();
+    let table = |name: &str| {
+        database.sql(&format!("create table {name} (id serial primary key); insert into {name} values (1)"))
+    };
+    let wait_records = |counts: [usize; 3]| {
+        fixture.wait_equal(&counts, || ["quiet", "busy", "fresh"].map(|it| fixture.records(it).len()))
+    };
+    let gaps = || fixture.cluster.events(&fixture.name("source"), "gap");
+    fixture.create_topic("offsets", &[("cleanup.policy", "compact,delete")]);
+    let keys = json!({
+        "mode": "incrementing", "poll.interval.ms": "200", "topic.prefix": fixture.name(""), "offsets.storage.topic": fixture.name("offsets"),
+    });
+    table("quiet");
+    table("busy");
+    fixture.put("source", &jdbc("Source", &database, &keys));
+    fixture.wait_message("source", "retention can delete the offsets");
+    fixture.wait_equal(&2, || fixture.status("source").records_committed);
+
+    expire(&fixture.name("offsets"));
+    database.sql("insert into busy values (2)");
+    fixture.wait_equal(&2, || fixture.records("busy").len());
+    fixture.set("source", "stop");
+    table("fresh");
+    fixture.set("source", "resume");
+    wait_records([2, 2, 1]);
+    assert!(fixture.event("gap").contains("public.quiet") && gaps().len() == 1, "{:?}", gaps());
+
+    fixture.set("source", "stop");
+    assert_eq!(fixture.rest("DELETE", ("source", "/offsets"), None).status, 200);
+    fixture.set("source", "resume");
+    wait_records([3, 4, 2]);
+    assert_eq!(gaps().len(), 1, "a reset is no loss");
+}
+
+#[test]
+fn a_quiet_connector_shows_its_topics_after_a_restart() {
+    let mut fixture = Fixture::start(1);
+    let database = database();
+    database.sql(
+        "create table a (id serial primary key); insert into a values (1); create table empty (id serial primary key)",
+    );
+    fs::write(fixture.path("in"), "line\n").unwrap();
+    let routed = json!({
+        "mode": "incrementing", "transforms": "r", "transforms.r.type": "org.apache.kafka.connect.transforms.RegexRouter",
+        "transforms.r.regex": "(.+)", "transforms.r.replacement": fixture.name("$1"),
+    });
+    fixture.put("table", &jdbc("Source", &database, &routed));
+    fixture.put(
+        "file",
+        &json!({ "connector.class": "FileStreamSource", "file": fixture.path("in"), "topic": fixture.name("in") }),
+    );
+    fixture.put("sink", &file_sink(&fixture));
+    let wait_topics = |fixture: &Fixture| {
+        for (name, topic) in [("table", "a"), ("file", "in"), ("sink", "in")] {
+            let expected = json!({ fixture.name(name): { "topics": [fixture.name(topic)] } });
+            fixture.wait_equal(&expected, || fixture.rest("GET", (name, "/topics"), None).body);
+        }
+    };
+    wait_topics(&fixture);
+    fixture.cluster.kill("n1").unwrap();
+    fixture.cluster.start_node("n1").unwrap();
+    fixture.cluster.wait_answering("n1").unwrap();
+    wait_topics(&fixture);
+    assert_eq!(fixture.status("table").records_committed, 0);
 }

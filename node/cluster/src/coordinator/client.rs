@@ -235,6 +235,7 @@ impl PresenceSender {
             through: local.events.through(),
             events: events.into_iter().map(|event| (*event).clone()).collect(),
             sent_at_ms: Some(wall_ms()),
+            expiry: *local.raft.own_expiry.borrow(),
         };
         let has_news = self.report.has_news || !reported.suspects.is_empty() || !reported.events.is_empty();
         if !has_news && self.sent_at.elapsed() + REPORT_EVERY < self.pause_max {
@@ -285,6 +286,7 @@ impl PresenceClient {
             return Err(Status::internal("an update from the leader depends on an earlier one that was not received"));
         }
         self.raft.clocks_ahead_ms.send_replace(update.clocks_ahead_ms);
+        self.raft.expiries.send_replace(update.expiries);
         update.events.into_iter().for_each(|event| self.events.receive(event));
         sender.pause_max = Duration::from_millis(update.report_pause_ms.unwrap_or(0));
         let is_first = sender.events.is_none();

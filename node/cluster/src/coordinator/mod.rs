@@ -48,6 +48,7 @@ use twinfeed_model::{
     event::{Event, EventWatermarks, NumberedEvent},
     ids::NodeId,
 };
+use twinfeed_wire::expiry::Expiry;
 pub use watchdog::RuntimeWatchdog;
 
 use self::{
@@ -84,6 +85,9 @@ struct PresenceMessage {
     /// The node's wall-clock time. An older node does not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sent_at_ms: Option<u64>,
+    /// The expiry of its certificates, if that is near.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    expiry: Option<Expiry>,
 }
 
 /// The leader's message to every node, sent as JSON in `PresenceView`.
@@ -99,7 +103,12 @@ struct LeaderUpdate {
     /// Empty while the clocks agree.
     #[serde(default, skip_serializing_if = "ClockOffsets::is_empty")]
     clocks_ahead_ms: ClockOffsets,
+    #[serde(default, skip_serializing_if = "Expiries::is_empty")]
+    expiries: Expiries,
 }
+
+/// The nodes whose certificates expire soon.
+type Expiries = std::collections::BTreeMap<NodeId, Expiry>;
 
 #[cfg(test)]
 #[path = "presence_test.rs"]

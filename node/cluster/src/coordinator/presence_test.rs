@@ -117,6 +117,7 @@ fn report_and_bulletin_are_golden() {
         through: through.clone(),
         events: events(),
         sent_at_ms: None,
+        expiry: None,
     };
     let node = NodeView { report: Arc::new(report), up: true, last_contact_ms: 6 };
     let view = ClusterView { leader: 1, nodes: [(1, node)].into() };
@@ -126,6 +127,7 @@ fn report_and_bulletin_are_golden() {
         events: events(),
         report_pause_ms: None,
         clocks_ahead_ms: ClockOffsets::new(),
+        expiries: BTreeMap::new(),
     };
     let written = [serde_json::to_string(&reported).unwrap(), serde_json::to_string(&update).unwrap()];
     let golden: Vec<&str> = GOLDEN.lines().collect();

@@ -25,7 +25,7 @@ use twinfeed_telemetry::cause;
 use twinfeed_wire::ConnectionPeer;
 
 use super::{
-    EVENTS_BYTES_MAX, LeaderUpdate, PresenceMessage,
+    EVENTS_BYTES_MAX, Expiries, LeaderUpdate, PresenceMessage,
     actor::{CoordinatorHandle, CoordinatorInput},
     changes::ViewDeltaEncoder,
     chunks::{self, ChunkAssembler},
@@ -56,11 +56,13 @@ pub struct PresenceServer {
     streams: AtomicU64,
     /// The measured clocks of the nodes that have a stream.
     clocks: watch::Sender<ClockOffsets>,
+    expiries: watch::Sender<Expiries>,
 }
 
 impl PresenceServer {
     pub fn new(raft: RaftHandle, coordinator: CoordinatorHandle, events: EventLog, spawner: Spawner) -> Self {
-        Self { raft, coordinator, events, spawner, streams: AtomicU64::new(0), clocks: watch::Sender::default() }
+        let (streams, clocks, expiries) = Default::default();
+        Self { raft, coordinator, events, spawner, streams, clocks, expiries }
     }
 }
 
@@ -95,7 +97,8 @@ impl PresenceService for PresenceServer {
         let coordinator = self.coordinator.clone();
         let events = self.events.clone();
         let clocks = self.clocks.clone();
-        let session = PresenceSession { stream, coordinator, events, raft: self.raft.status(), clocks };
+        let expiries = self.expiries.clone();
+        let session = PresenceSession { stream, coordinator, events, raft: self.raft.status(), clocks, expiries };
         let through = first.through.clone();
         let known = session.receive_report(first, None).await?;
         let name = known.name.clone();
@@ -110,6 +113,7 @@ impl PresenceService for PresenceServer {
                 }
             }
             session.clocks.send_if_modified(|clocks| clocks.remove(&node).is_some());
+            session.expiries.send_if_modified(|expiries| expiries.remove(&node).is_some());
             session.coordinator.send(CoordinatorInput::StreamEnded { stream, node }).await;
             Ok(())
         });
@@ -173,6 +177,7 @@ struct PresenceSession {
     events: EventLog,
     raft: watch::Receiver<RaftStatus>,
     clocks: watch::Sender<ClockOffsets>,
+    expiries: watch::Sender<Expiries>,
 }
 
 impl PresenceSession {
@@ -186,6 +191,10 @@ impl PresenceSession {
         presence.events.into_iter().for_each(|event| self.events.receive(event));
         let report = presence.report.apply_shared(known);
         let report = report.ok_or_else(|| Status::invalid_argument("a stream must begin with a full report"))?;
+        self.expiries.send_if_modified(|expiries| match presence.expiry {
+            Some(expiry) => expiries.insert(report.id, expiry) != Some(expiry),
+            None => expiries.remove(&report.id).is_some(),
+        });
         let received =
             CoordinatorInput::Report { stream: self.stream, report: report.clone(), suspects: presence.suspects };
         self.coordinator.send(received).await;
@@ -236,8 +245,14 @@ impl PresenceSession {
                 (skipped, sent_at) = (0, Instant::now());
                 let report_pause_ms = Some(self.coordinator.report_pause_ms);
                 let clocks_ahead_ms = clocks::if_different(&self.clocks.borrow());
-                let update =
-                    LeaderUpdate { view, through: self.events.through(), events, report_pause_ms, clocks_ahead_ms };
+                let update = LeaderUpdate {
+                    view,
+                    through: self.events.through(),
+                    events,
+                    report_pause_ms,
+                    clocks_ahead_ms,
+                    expiries: self.expiries.borrow().clone(),
+                };
                 if !send(out, &update).await {
                     return;
                 }

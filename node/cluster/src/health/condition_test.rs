@@ -32,6 +32,7 @@ impl Case {
             view: ClusterView { leader: SPARE, ..ClusterView::default() },
             raft: RaftPosition { node_id: SPARE, leader: Some(SPARE), ..RaftPosition::default() },
             clocks_ahead_ms: BTreeMap::new(),
+            certificate_problems: Vec::new(),
         };
         let mut case = Self { snapshot, index: 0 };
         case.apply(Command::bootstrap(ClusterId("c".to_owned()), "c".to_owned(), Epoch::default()));

@@ -164,6 +164,7 @@ pub fn problems(snapshot: &ClusterSnapshot, is_shown: impl Fn(&str) -> bool) -> 
 /// Returns the problems of the cluster itself, without those of its connectors.
 pub fn cluster_problems(snapshot: &ClusterSnapshot) -> Vec<String> {
     let mut problems: Vec<String> = snapshot.raft.leader.is_none().then(|| NO_LEADER.to_owned()).into_iter().collect();
+    problems.extend_from_slice(&snapshot.certificate_problems);
     let mut unknown = Vec::new();
     for (id, record) in snapshot.state.nodes() {
         if snapshot.cannot_see(*id) {

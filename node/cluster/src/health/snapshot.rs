@@ -10,6 +10,7 @@ use twinfeed_model::{
     ids::NodeId,
     report::{ClusterView, NodeReport, NodeView},
 };
+use twinfeed_wire::expiry::Expiry;
 
 use crate::control::State;
 
@@ -24,6 +25,8 @@ pub struct ClusterSnapshot {
     pub(super) view: ClusterView,
     /// How far the nodes' clocks are ahead of the leader's.
     pub(super) clocks_ahead_ms: BTreeMap<NodeId, i64>,
+    /// A sentence for each node whose certificates expire soon, the earliest first.
+    pub(super) certificate_problems: Vec<String>,
 }
 
 /// This node's position in Raft.
@@ -51,7 +54,8 @@ impl ClusterSnapshot {
     /// Combines the sources. `view` is the last one received. Unless it comes from the current leader, it describes the
     /// past, and only the report that `own` returns is used.
     pub fn new(state: Arc<State>, raft: RaftPosition, view: ClusterView, own: impl FnOnce() -> NodeReport) -> Self {
-        let mut snapshot = Self { state, raft, view, clocks_ahead_ms: BTreeMap::new() };
+        let mut snapshot =
+            Self { state, raft, view, clocks_ahead_ms: BTreeMap::new(), certificate_problems: Vec::new() };
         if !snapshot.has_leader_view() {
             let me = NodeView { report: own().into(), up: true, last_contact_ms: 0 };
             snapshot.view = ClusterView { leader: NO_LEADER, nodes: [(snapshot.raft.node_id, me)].into() };
@@ -63,6 +67,17 @@ impl ClusterSnapshot {
     #[doc(hidden)]
     pub fn with_clocks(self, clocks_ahead_ms: BTreeMap<NodeId, i64>) -> Self {
         if self.has_leader_view() { Self { clocks_ahead_ms, ..self } } else { self }
+    }
+
+    /// Adds the expiries that the nodes have announced.
+    #[doc(hidden)]
+    pub fn with_expiries(self, expiries: BTreeMap<NodeId, Expiry>, now_s: u64) -> Self {
+        let name = |id| self.state.nodes().get(&id).map_or("this node", |node| node.name.as_str());
+        let is_known = |id| id == self.raft.node_id || self.has_leader_view() && self.state.nodes().contains_key(&id);
+        let known: BTreeSet<_> =
+            expiries.into_iter().filter(|(id, _)| is_known(*id)).map(|(id, it)| (it, name(id))).collect();
+        let certificate_problems = known.into_iter().filter_map(|(it, name)| it.problem(name, now_s)).collect();
+        Self { certificate_problems, ..self }
     }
 
     /// Whether the snapshot has the current leader's reports on all nodes, rather than only this node's own.

@@ -22,6 +22,7 @@ use twinfeed_model::{
 use twinfeed_proto::internal::Envelope;
 use twinfeed_runtime::clock::wall_ms;
 use twinfeed_wire::ConnectionPeer;
+use twinfeed_wire::expiry::Expiry;
 use uuid::Uuid;
 
 use super::{
@@ -58,6 +59,9 @@ pub struct RaftHandle {
     closed: Arc<Mutex<Option<Closed>>>,
     /// See [`Self::clocks_ahead_ms`].
     pub(crate) clocks_ahead_ms: watch::Sender<BTreeMap<NodeId, i64>>,
+    /// The expiry of this node's certificates if it is near, and those of all members as the leader has last said.
+    pub(crate) own_expiry: watch::Sender<Option<Expiry>>,
+    pub(crate) expiries: watch::Sender<BTreeMap<NodeId, Expiry>>,
 }
 
 /// The parts that `start` returns to the composition root.
@@ -117,9 +121,27 @@ impl RaftHandle {
             log_index_at_start,
             closed,
             clocks_ahead_ms: watch::Sender::default(),
+            own_expiry: watch::Sender::default(),
+            expiries: watch::Sender::default(),
         };
         let driver = Driver::new(member.clone(), handle.clone(), status_sender);
         Ok(Started { handle, routes: service::routes(member), driver })
+    }
+
+    /// Announces that this node's certificates expire soon, or that they no longer do.
+    #[doc(hidden)]
+    pub fn set_certificate_expiry(&self, expiry: Option<Expiry>) {
+        self.own_expiry.send_replace(expiry);
+    }
+
+    /// Returns what the members have announced. This node's own expiry is known even if it keeps the node from the leader.
+    #[doc(hidden)]
+    pub fn certificate_expiries(&self) -> BTreeMap<NodeId, Expiry> {
+        let me = self.node_id();
+        let mut expiries = self.expiries.borrow().clone();
+        expiries.remove(&me);
+        expiries.extend(self.own_expiry.borrow().map(|expiry| (me, expiry)));
+        expiries
     }
 
     /// Returns how far each member's clock is ahead of the leader's, as the leader has last said. It is empty while they agree.

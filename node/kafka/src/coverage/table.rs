@@ -159,7 +159,7 @@ impl CoverageRow {
         self.ends_after_record = self.after_record.and(self.ends_after_record.max(later.ends_after_record));
         self.is_open |= later.is_open;
         self.has_books |= later.has_books;
-        self.written += later.written;
+        self.written = self.written.saturating_add(later.written);
         if self.problem.is_empty() {
             self.problem = later.problem;
         }

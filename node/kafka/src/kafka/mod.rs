@@ -16,6 +16,8 @@ pub mod checkpoints;
 mod connection;
 mod dry_run;
 mod error;
+#[doc(hidden)]
+pub mod fuzzing;
 mod headers;
 mod lookup_schedule;
 mod metadata;
@@ -32,6 +34,7 @@ mod tail;
 pub mod task;
 mod tokens;
 mod topic;
+mod topic_access;
 
 pub use crate::deprecated::kafka::*;
 pub use crate::records::{Conversion, ConversionConfig, DeadLetters, SequenceCoverage, Target};
@@ -57,3 +60,5 @@ pub(crate) use tail::{HistoryReader, ScanStart};
 pub use tail::{HistoryScope, StreamLocation, Tail, TailReader, TailRecord};
 pub use tokens::{OAuthToken, TokenSource};
 pub use topic::{TopicInfo, check_keyless, ensure_any_topics, ensure_topics, existing_topics};
+#[doc(hidden)]
+pub use topic_access::{TopicAccess, TopicRule, TopicUse};

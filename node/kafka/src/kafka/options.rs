@@ -255,7 +255,7 @@ mod tests {
     }
 
     fn set_batch_limit(options: &Options, topic: &str, batch_bytes_max: usize) {
-        let rules = TopicRules { batch_bytes_max, compacted: false, age_ms_max: None, in_sync_min: 1 };
+        let rules = TopicRules { batch_bytes_max, compacted: false, expires: false, age_ms_max: None, in_sync_min: 1 };
         options.topics.update_limits(topic, |limits| limits.described(Some(rules), Instant::now()));
     }
 

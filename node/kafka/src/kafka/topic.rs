@@ -113,6 +113,32 @@ pub(crate) fn ensure(options: &Options, topics: BTreeMap<String, TopicCreation>)
     found.into_iter().map(info).collect()
 }
 
+/// Calls `create` for a compacted topic of our own. While Kafka refuses the settings, as a broker's policy may, it leaves out one
+/// more of the `optional` groups, from the last to the first.
+pub(crate) fn create_compacted<T>(
+    topic: &str,
+    creation: TopicCreation,
+    mut optional: &[&[(&str, &str)]],
+    create: impl Fn(TopicCreation) -> Result<T, Error>,
+) -> Result<T, Error> {
+    loop {
+        let settings = optional.concat().into_iter().chain([("cleanup.policy", "compact")]);
+        let properties = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let why = match create(TopicCreation { properties, ..creation.clone() }) {
+            Err(Error::Rejected { what, why, .. }) if what.contains("to create") && !why.contains("; grant ") => why,
+            outcome => return outcome,
+        };
+        if optional.split_off_last().is_none() {
+            // The usual remedy names a connector's settings, most of which do not apply to this topic.
+            let reason = why.split(';').next().unwrap_or_default();
+            return Err(rejected(
+                format!("to create topic {topic}"),
+                format!("{reason}; create it with cleanup.policy=compact"),
+            ));
+        }
+    }
+}
+
 /// Topics that do not exist yet, with their creation settings.
 type MissingTopics<'a> = BTreeMap<&'a str, &'a TopicCreation>;
 

@@ -176,6 +176,10 @@ impl Conversion {
         Self { config, coverage, partition: None, marks: None }
     }
 
+    pub(crate) fn connector(&self) -> &str {
+        &self.config.connector
+    }
+
     pub fn with_marks(self, marks: Option<Arc<RecordMarks>>) -> Self {
         Self { marks, ..self }
     }

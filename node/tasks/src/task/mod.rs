@@ -6,11 +6,13 @@
 
 mod bad_records;
 mod host;
+mod lost_offsets;
 mod runner;
 mod sink;
 mod sink_batch;
 mod sink_start;
 mod source;
+mod source_start;
 mod status;
 mod topics;
 mod worker;

@@ -17,6 +17,7 @@ use twinfeed_model::{
     spec_keys::MESSAGE_BYTES_LARGEST,
     task::{TaskId, TaskPhase},
 };
+use twinfeed_runtime::clock::wall_ms;
 use twinfeed_transform::SchemaSource;
 use twinfeed_writer::Backoff;
 
@@ -56,7 +57,7 @@ pub(super) struct Runner {
     pub(super) settings: TaskSettings,
     pub(super) status: Arc<Status>,
     pub(super) topics: Topics,
-    /// Whether an attempt of a source has begun to repair a transaction, which the next one must finish.
+    /// Whether an attempt of a source has found open records, and has not yet verified its last transaction.
     pub(super) is_repair_due: Arc<AtomicBool>,
     pub(super) schemas: Arc<dyn SchemaSource>,
 }
@@ -145,6 +146,10 @@ impl Runner {
             .await
             .map_err(|error| TaskError::Blocked(error.to_string()))?;
         let (mut spec, _) = TaskSpec::parse(class, name, config, &resolved).map_err(invalid)?;
+        let forbidden = self.settings.kafka.topics.access().task_errors(name, config, &spec, wall_ms());
+        if !forbidden.is_empty() {
+            return Err(invalid(forbidden));
+        }
         spec.chain = spec.chain.with_schemas(&self.schemas);
         if spec.connector.is_local() && !self.is_tied_to_node() {
             return Err(TaskError::Failed("the connector uses a file, so it needs twinfeed.node".to_owned()));

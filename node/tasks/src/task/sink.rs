@@ -109,6 +109,7 @@ async fn run_from_positions(
         (at.clone(), PartitionFacts { stored, group, start: starts[at], end: ends[at], starts_at_end, is_replaced })
     });
     let mut facts: BTreeMap<_, _> = facts.collect();
+    status.add_topics(facts.iter().filter(|(_, it)| it.stored.is_some_and(|at| at.next > 0)).map(|(at, _)| &*at.topic));
     status.step("Kafka", input.allow_for_open_transactions(&attempt.kafka, &mut facts)).await?;
     let mut output = Output { attempt, task, progress: watch::Sender::default(), dead_letters: None };
     let positions = output.start(&input, &facts).await?;
@@ -128,17 +129,25 @@ async fn run_from_positions(
     end
 }
 
-/// Returns this task's partitions, and a remark if a topic is missing.
+/// Returns this task's partitions, and a remark if a topic is missing or forbidden.
 async fn discover(attempt: &Attempt<'_>, group: &Arc<SinkGroup>) -> Result<(Vec<TopicPartition>, String), TaskError> {
     let group = group.clone();
     let spec = attempt.spec.clone();
-    let all = blocking(move || group.partitions(&spec.topics)).await?;
+    let matching = blocking(move || group.partitions(&spec.topics)).await?;
+    let access = attempt.kafka.topics.access();
+    let (all, forbidden): (BTreeSet<_>, BTreeSet<_>) = matching
+        .into_iter()
+        .partition(|it| access.allows(&attempt.context.connector, kafka::TopicUse::Read, &it.topic));
     let found: BTreeSet<&str> = all.iter().map(|partition| &*partition.topic).collect();
     let remark = match &attempt.spec.topics {
         TopicSelection::Names(names) => names
             .iter()
             .find(|name| !found.contains(name.as_str()))
             .map(|name| format!("topic {name} does not exist yet")),
+        TopicSelection::Pattern(_) if !forbidden.is_empty() => Some(
+            "topics.regex also matches topics that the node key topics.read does not allow; they are not read"
+                .to_owned(),
+        ),
         TopicSelection::Pattern(_) => found.is_empty().then(|| "no topic matches topics.regex yet".to_owned()),
     };
     Ok((share(all, &attempt.spec.topics, attempt.context.index, attempt.context.count), remark.unwrap_or_default()))

@@ -4,16 +4,15 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use twinfeed_connectors::{Polled, Source, SourceTask, TaskError, Unreadable};
 use twinfeed_kafka::{
     kafka::{
-        TopicInfo,
-        task::{
-            ProducerIdentity, Repair, Repaired, SourceOffsets, StoredOffsets, TaskProducer, TaskRecord, blocking, fence,
-        },
+        TopicInfo, TopicUse, existing_topics,
+        task::{TaskRecord, blocking, task_error},
     },
     records::{Fault, partition_of},
 };
@@ -21,13 +20,15 @@ use twinfeed_model::{
     spec::{TaskSpec, check_topic_name},
     task::TaskPhase,
 };
+use twinfeed_runtime::clock::wall_ms;
 use twinfeed_transform::{ConnectRecord, Encoded};
 
 use super::{
     bad_records::{BadRecords, record_fault},
+    lost_offsets::OffsetWatch,
     runner::Attempt,
+    source_start::{Log, take_over},
     status::Counts,
-    topics,
 };
 
 /// Limits on what has been polled and not yet committed, and so on one transaction. A single poll may exceed the bytes.
@@ -35,6 +36,8 @@ const PENDING_BYTES_MAX: usize = 8 << 20;
 const PENDING_POLLS_MAX: usize = 64;
 /// What a record costs beyond its key and value, here and in librdkafka.
 const RECORD_OVERHEAD_BYTES: usize = 100;
+/// How often an idle task looks for the markers that it has not seen yet.
+const MARKER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A poll that is ready for Kafka.
 struct Ready {
@@ -46,101 +49,35 @@ struct Ready {
     _space: OwnedSemaphorePermit,
 }
 
-/// The producer of an attempt, and the offsets from which it started.
-struct Log {
-    producer: TaskProducer,
-    identity: ProducerIdentity,
-    offsets: SourceOffsets,
-    stored: StoredOffsets,
-}
-
 pub(super) async fn run(attempt: &Attempt<'_>, source: &dyn Source) -> Result<(), TaskError> {
     let status = &attempt.runner.status;
     let log = Arc::new(status.step("Kafka", take_over(attempt)).await?);
-    let task = status.step("the source", source.open(&attempt.context, &log.stored.offsets())).await?;
+    let offsets = log.stored.offsets();
+    let task = status.step("the source", source.open(&attempt.context, &offsets)).await?;
+    let resumed = (!offsets.is_empty()).then_some(source);
     let (polls, ready) = mpsc::channel(PENDING_POLLS_MAX);
-    let reading = async { Ok(attempt.stop.run_until_cancelled(read(attempt, task, polls)).await) };
+    let reading = async { Ok(attempt.stop.run_until_cancelled(read(attempt, resumed, task, polls)).await) };
     // What was polled before the source failed is still committed.
     let (read, ()) = tokio::try_join!(reading, write(attempt, log, ready))?;
     read.unwrap_or(Ok(()))
 }
 
-/// Makes this task the only one that can commit offsets for its source partitions, and reads those.
-async fn take_over(attempt: &Attempt<'_>) -> Result<Log, TaskError> {
-    let Attempt { runner, spec, kafka, context, .. } = attempt;
-    // With the floor, it also grows across a recovery or a restore.
-    let configured = runner.raft.state().borrow().epoch_at(runner.connector.configured).0;
-    let generation = format!("{}/{configured}", context.cluster);
-    let transactional_id = format!("twinfeed.{}.{}/{configured}", context.cluster, runner.id);
-    let me = ProducerIdentity { transactional_id, generation };
-    let default_topic = || SourceOffsets::default_topic(runner.raft.state().borrow().cluster_name());
-    let topic = spec.offsets_topic.clone().unwrap_or_else(default_topic);
-    let creation = topics::creation(spec, &topic, kafka);
-    let known = runner.topics.names();
-    let options = kafka.clone();
-    let name = context.connector.clone();
-    let is_due = runner.is_repair_due.clone();
-    let (mut log, earlier, repaired) = blocking(move || {
-        let offsets = SourceOffsets::open(&options, &topic, &name, &creation)?;
-        let topics = known.iter().map(AsRef::as_ref).chain([offsets.topic()]);
-        let producer = TaskProducer::open(&options, Some(&me.transactional_id), topics)?;
-        let repair =
-            Repair { options: &options, offsets: &offsets, producer: &producer, identity: &me, is_due: &is_due };
-        repair.close_offsets()?;
-        let mut stored = offsets.read()?;
-        if let Some(later) = stored.producers().find_map(|listed| listed.supersedes(&me)) {
-            return Err(TaskError::Fenced(format!(
-                "epoch {later} has taken over the offsets: the connector has changed, or its cluster was restored or \
-                 recovered elsewhere; if this cluster is the current one, set cluster.epoch_floor to that epoch"
-            )));
-        }
-        let repaired = repair.complete_last_transaction(&stored)?;
-        if repaired.is_some() {
-            stored = offsets.read()?;
-        }
-        if !stored.producers().any(|listed| listed == me) {
-            producer.write(&[offsets.producer_record(&stored, &me, true)])?;
-        }
-        let earlier: Vec<_> = stored.producers().filter(|listed| listed.generation != me.generation).collect();
-        Ok((Log { producer, identity: me, offsets, stored }, earlier, repaired))
-    })
-    .await?;
-    report_repairs(attempt, repaired);
-    // This producer is listed, so the tasks of any later configuration will find and fence it.
-    runner.confirm().await?;
-    if earlier.is_empty() {
-        return Ok(log);
-    }
-    let options = kafka.clone();
-    let (log, repaired) = blocking(move || {
-        let repaired = fence(&options, &log.offsets, &earlier, &log.stored)?;
-        let removals: Vec<_> = earlier.iter().map(|it| log.offsets.producer_record(&log.stored, it, false)).collect();
-        log.producer.write(&removals)?;
-        log.stored = log.offsets.read()?;
-        Ok((log, repaired))
-    })
-    .await?;
-    report_repairs(attempt, repaired);
-    Ok(log)
+/// Adds the topics of a source that has written before to its report, where they would otherwise appear with their next record.
+async fn report_topics(attempt: &Attempt<'_>, source: &dyn Source, found: Vec<String>) -> Result<(), TaskError> {
+    let Attempt { runner, spec, kafka, .. } = attempt;
+    let named = source.topic_key().filter(|it| !it.is_prefix).and_then(|it| runner.connector.config.get(it.key));
+    let routed = found.iter().chain(named).flat_map(|topic| spec.chain.topics(topic.trim(), wall_ms() as i64));
+    let is_allowed = |topic: &str| kafka.topics.access().allows(&runner.connector.name, TopicUse::Write, topic);
+    let topics = routed.filter(|it| check_topic_name(it).is_ok() && is_allowed(it)).map(|it| it.to_string()).collect();
+    let existing = existing_topics(kafka, topics).await.map_err(|error| task_error(&error))?;
+    runner.status.add_topics(existing.iter().map(String::as_str));
+    Ok(())
 }
 
-fn report_repairs(attempt: &Attempt<'_>, repairs: impl IntoIterator<Item = Repaired>) {
-    const PARTLY: &str = "finished the last transaction in only some of its partitions";
-    let status = &attempt.runner.status;
-    for repaired in repairs {
-        match repaired {
-            Repaired::Rewritten(count) => {
-                status.event("task.notice", &format!("has written {count} records again, because Kafka had {PARTLY}; a consumer of committed records sees each of them once"))
-            }
-            Repaired::Unverified(why) => {
-                status.gap(&format!("may have lost or repeated records: Kafka may have {PARTLY}, and it {why}"))
-            }
-        }
-    }
-}
-
+/// Polls and converts. `resumed` is the source if it has stored offsets.
 async fn read(
     attempt: &Attempt<'_>,
+    mut resumed: Option<&dyn Source>,
     mut task: Box<dyn SourceTask>,
     polls: mpsc::Sender<Ready>,
 ) -> Result<(), TaskError> {
@@ -148,6 +85,9 @@ async fn read(
     let space = Arc::new(Semaphore::new(PENDING_BYTES_MAX));
     for turn in 0.. {
         let mut rest = runner.status.step("the source", task.poll()).await?;
+        if let Some(source) = resumed.take() {
+            report_topics(attempt, source, task.topics()).await?;
+        }
         let converter = spec.clone();
         let polled = std::mem::take(&mut rest.records);
         let pause = rest.pause;
@@ -156,6 +96,8 @@ async fn read(
         let mut topics = BTreeMap::new();
         for record in converted.iter().flatten().flatten() {
             if !topics.contains_key(&record.topic) {
+                let access = kafka.topics.access();
+                access.check(&runner.connector.name, TopicUse::Write, &record.topic).map_err(TaskError::Blocked)?;
                 topics.insert(record.topic.clone(), runner.topics.get(&record.topic, spec, kafka).await?);
             }
         }
@@ -271,8 +213,9 @@ async fn fit_dead_letters(
 async fn write(attempt: &Attempt<'_>, mut log: Arc<Log>, mut ready: mpsc::Receiver<Ready>) -> Result<(), TaskError> {
     let status = &attempt.runner.status;
     let mut polls = Vec::new();
-    while ready.recv_many(&mut polls, PENDING_POLLS_MAX).await > 0 {
-        if log.producer.must_be_replaced() {
+    let mut watch = status.step("Kafka", OffsetWatch::start(attempt, &log)).await?;
+    while tokio::time::timeout(MARKER_CHECK_INTERVAL, ready.recv_many(&mut polls, PENDING_POLLS_MAX)).await != Ok(0) {
+        while !polls.is_empty() && log.producer.must_be_replaced() {
             // Everything so far is committed, so the source can continue where it is.
             log = Arc::new(status.step("Kafka", take_over(attempt)).await?);
         }
@@ -280,29 +223,50 @@ async fn write(attempt: &Attempt<'_>, mut log: Arc<Log>, mut ready: mpsc::Receiv
         let mut offsets = BTreeMap::new();
         let mut counts = Counts::default();
         for poll in &mut polls {
+            status.step("Kafka", watch.check(attempt, &poll.records, &poll.rest.offsets)).await?;
             records.append(&mut poll.records);
             counts.add(std::mem::take(&mut poll.counts));
             let changed =
                 poll.rest.offsets.iter().map(|it| log.offsets.record(&log.stored, &it.partition, Some(&it.offset)));
             offsets.extend(changed.map(|it| (it.record.key.clone(), it)));
         }
-        records.extend(offsets.into_values());
-        if !records.is_empty() {
-            let log = log.clone();
-            let writing = move || {
-                let listing = |manifest: &_| Some(log.offsets.manifest_record(&log.stored, &log.identity, manifest));
-                log.producer.write_with_manifest(&records, listing)
-            };
-            status.step("Kafka", blocking(writing)).await?;
-        }
+        commit(attempt, &log, records, offsets.into_values().collect()).await?;
         if counts.written + counts.filtered + counts.skipped > 0 {
             status.committed(counts, polls.iter().flat_map(|poll| &poll.topics).map(AsRef::as_ref));
         }
         for Ready { rest, .. } in polls.drain(..) {
             rest.notices.iter().for_each(|notice| status.event("task.notice", &format!("reports: {notice}")));
             status.set_lag(rest.lag);
-            status.set_phase(TaskPhase::Running, rest.remark.as_deref().unwrap_or_default());
+            let remarks: Vec<&str> = watch.warning(&log).await?.into_iter().chain(rest.remark.as_deref()).collect();
+            status.set_phase(TaskPhase::Running, &remarks.join(". "));
         }
     }
     Ok(())
+}
+
+/// Writes one transaction. If there is nothing to write, it only checks that the earlier ones have ended.
+async fn commit(
+    attempt: &Attempt<'_>,
+    log: &Arc<Log>,
+    records: Vec<TaskRecord>,
+    offsets: Vec<TaskRecord>,
+) -> Result<(), TaskError> {
+    let status = &attempt.runner.status;
+    let is_idle = records.is_empty() && offsets.is_empty();
+    if is_idle && log.producer.has_seen_all_markers() {
+        return Ok(());
+    }
+    let (count, shared) = (records.len(), log.clone());
+    let writing = move || {
+        let Log { producer, identity, offsets: topic, stored } = &*shared;
+        if is_idle { producer.check_markers() } else { topic.commit(stored, (producer, identity), &records, &offsets) }
+    };
+    let outcome = status.step("Kafka", blocking(writing)).await;
+    if log.producer.was_ended_early() && count > 0 {
+        status.gap(&format!(
+            "may repeat up to {count} records, and has lost none: Kafka ended their transaction before the task did, as it does \
+             if a proxy repeats a commit request"
+        ));
+    }
+    outcome
 }

@@ -161,6 +161,7 @@ impl Status {
     }
 
     pub(super) fn committed<'a>(&self, counts: Counts, topics: impl IntoIterator<Item = &'a str>) {
+        self.add_topics(topics);
         let StatusState { report, unreported, .. } = &mut *self.lock();
         report.records_committed += counts.written;
         report.records_filtered += counts.filtered;
@@ -168,6 +169,10 @@ impl Status {
         report.dead_letters += counts.dead_letters;
         report.last_commit_ms = wall_ms();
         unreported.add(counts);
+    }
+
+    pub(super) fn add_topics<'a>(&self, topics: impl IntoIterator<Item = &'a str>) {
+        let report = &mut self.lock().report;
         for topic in topics {
             if report.topics.len() < TOPICS_MAX && !report.topics.iter().any(|known| known == topic) {
                 report.topics.push(topic.to_owned());

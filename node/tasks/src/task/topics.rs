@@ -47,10 +47,7 @@ impl Topics {
         if let Some(info) = self.with(|known| known.get(topic).filter(is_fresh).map(|(info, _)| *info)) {
             return Ok(info);
         }
-        let found =
-            kafka::ensure_any_topics(options, [(topic.to_string(), creation(spec, topic, options))].into()).await;
-        let info =
-            found.into_values().next().expect("one result for each topic").map_err(|error| task_error(&error))?;
+        let info = ensure(topic, spec, options).await.map_err(|error| task_error(&error))?;
         self.with(|known| {
             if known.len() >= TOPICS_MAX {
                 known.clear();
@@ -61,8 +58,21 @@ impl Topics {
     }
 }
 
-pub(super) fn creation(spec: &TaskSpec, topic: &str, options: &kafka::Options) -> TopicCreation {
-    let mut creation = TopicCreation::of(&spec.creation, topic, options.message_bytes_max);
+/// Creates a missing topic. One for dead letters takes the largest records that the broker's policy allows of these sizes.
+async fn ensure(topic: &str, spec: &TaskSpec, options: &kafka::Options) -> Result<TopicInfo, kafka::Error> {
+    let mut creations = Vec::from([options.message_bytes_max, 7 << 20, 0].map(|bytes| creation(spec, topic, bytes)));
+    creations.dedup();
+    loop {
+        let mut found = kafka::ensure_any_topics(options, [(topic.to_owned(), creations.remove(0))].into()).await;
+        match found.remove(topic).expect("one result for each topic") {
+            Err(kafka::Error::Rejected { .. }) if !creations.is_empty() => {}
+            outcome => return outcome,
+        }
+    }
+}
+
+pub(super) fn creation(spec: &TaskSpec, topic: &str, letter_bytes_max: usize) -> TopicCreation {
+    let mut creation = TopicCreation::of(&spec.creation, topic, letter_bytes_max);
     if spec.errors.dead_letter_topic.as_deref() == Some(topic) {
         // It takes records without a key, and records that are too large for other topics.
         creation.properties.remove("cleanup.policy");

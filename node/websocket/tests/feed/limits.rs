@@ -99,6 +99,23 @@ async fn books_come_compressed_over_one_connection_and_may_not_expand_beyond_the
     tokio::join!(serving, asking);
 }
 
+#[tokio::test]
+async fn a_page_that_is_too_long_or_is_nested_without_end_is_an_error() {
+    let server = listen().await;
+    let ([provider, _], options) = providers(&server, &[]);
+    let (archive, request) = (options.archive.expect("an archive"), request(ArchiveRange::Numbers(1, 2)));
+    for (bytes, why) in [((64 << 20) + 1, "longer than 67108864 bytes"), (1 << 20, "without a list of messages")] {
+        let serving = async {
+            let mut tcp = server.tcp().await;
+            request_head(&mut tcp).await;
+            // The client stops reading at its limit.
+            let _ = tcp.write_all(format!("HTTP/1.1 200 OK\r\n\r\n{}", "[".repeat(bytes)).as_bytes()).await;
+        };
+        let error = tokio::join!(provider.page(&archive, &request), serving).0.expect_err("unusable");
+        assert!(error.reason.contains(why), "{error:?}");
+    }
+}
+
 #[test]
 fn a_placeholder_in_a_request_is_no_secret() {
     let with = |query: &str| {

@@ -12,20 +12,19 @@ use crate::kafka::{
     error::{Error, rejected},
     metadata::TopicCreation,
     options::Options,
+    topic::create_compacted,
 };
 
 /// Further partitions stay unused, so adding some moves no stream. Persisted.
 const PARTITIONS: u64 = 16;
 /// The largest record. Only the positions of many thousand symbols come near it.
 pub(super) const RECORD_BYTES_MAX: usize = 4 << 20;
-const REQUIRED: [(&str, &str); 1] = [("cleanup.policy", "compact")];
-const STAMPED: [(&str, &str); 1] = [("message.timestamp.type", "LogAppendTime")];
-/// Only closed segments are compacted, and a read passes a whole partition.
-const SMALL: [(&str, &str); 4] = [
-    ("segment.bytes", "4194304"),
-    ("segment.ms", "21600000"),
-    ("min.cleanable.dirty.ratio", "0.2"),
-    ("max.message.bytes", "4194304"),
+/// The settings in groups, of which a broker's policy most likely forbids the last. Segments are short because only closed ones are
+/// compacted, and a read passes a whole partition.
+const SETTINGS: [&[(&str, &str)]; 3] = [
+    &[("message.timestamp.type", "LogAppendTime")],
+    &[("max.message.bytes", "4194304"), ("segment.ms", "21600000")],
+    &[("segment.bytes", "4194304"), ("min.cleanable.dirty.ratio", "0.2")],
 ];
 const CREATION_POLL: Duration = Duration::from_millis(50);
 
@@ -68,7 +67,11 @@ pub(super) fn find_or_create(options: &Options, topic: &str, deadline: Instant) 
     if let Some(partitions) = find(options, topic, deadline)? {
         return Ok(partitions);
     }
-    create(options, topic, deadline)?;
+    let creation = TopicCreation { create: true, partitions: PARTITIONS as i32, ..TopicCreation::NEVER };
+    create_compacted(topic, creation, &SETTINGS, |creation| {
+        let refusals = options.lookup()?.create_topics(&[(topic, &creation)].into(), deadline)?;
+        refusals.into_iter().try_for_each(|(_, error)| Err(error))
+    })?;
     while !time_left(deadline).is_zero() {
         if let Some(partitions) = find(options, topic, deadline)? {
             return Ok(partitions);
@@ -76,24 +79,6 @@ pub(super) fn find_or_create(options: &Options, topic: &str, deadline: Instant) 
         thread::sleep(CREATION_POLL);
     }
     Err(Error::NotReady { why: format!("topic {topic} was created but is not known to the brokers yet") })
-}
-
-/// Leaves out the settings that a broker's policy may forbid, until it accepts the topic.
-fn create(options: &Options, topic: &str, deadline: Instant) -> Result<(), Error> {
-    let mut reason = String::new();
-    for settings in [[&REQUIRED[..], &STAMPED, &SMALL].concat(), [REQUIRED, STAMPED].concat(), REQUIRED.to_vec()] {
-        let properties = settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        let creation =
-            TopicCreation { create: true, partitions: PARTITIONS as i32, replication_factor: -1, properties };
-        match options.lookup()?.create_topics(&[(topic, &creation)].into(), deadline)?.pop() {
-            None => return Ok(()),
-            Some((_, Error::Rejected { why, .. })) if !why.contains("; grant ") => reason = why,
-            Some((_, error)) => return Err(error),
-        }
-    }
-    // The usual remedy names a connector's settings, which do not apply to this topic.
-    let reason = reason.split(';').next().unwrap_or_default();
-    Err(rejected(format!("to create topic {topic}"), format!("{reason}; create it with cleanup.policy=compact")))
 }
 
 #[cfg(test)]

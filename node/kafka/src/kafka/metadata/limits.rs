@@ -19,6 +19,8 @@ pub(crate) struct TopicRules {
     pub(crate) batch_bytes_max: usize,
     /// Records without a key are refused.
     pub(crate) compacted: bool,
+    /// Retention deletes old records, even the last one of a key.
+    pub(crate) expires: bool,
     /// The age of the oldest timestamp: `message.timestamp.before.max.ms`.
     pub(crate) age_ms_max: Option<i64>,
     pub(crate) in_sync_min: usize,

@@ -26,6 +26,7 @@ use crate::kafka::{
     error::Error,
     partition::KafkaPartition,
     tokens::{TokenSource, Tokens},
+    topic_access::TopicAccess,
 };
 
 /// Maximum number of shared clients, one per set of properties (connectors may differ). Further clients are not shared.
@@ -45,6 +46,7 @@ pub struct SharedTopicClients {
     histories: Arc<Mutex<HashMap<String, ProducerHistory>>>,
     marker_latency: Arc<Mutex<MarkerLatency>>,
     tokens: Option<Arc<Tokens>>,
+    access: Arc<TopicAccess>,
     /// The clients of the checkpoint topic. Their module imports this one, so their type is not named here.
     checkpoints: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
@@ -62,6 +64,17 @@ impl SharedTopicClients {
     /// from `source`. The node's properties must set `security.protocol`.
     pub fn with_token_source(source: TokenSource) -> Self {
         Self { tokens: Some(Tokens::start(source)), ..Self::default() }
+    }
+
+    #[doc(hidden)]
+    pub fn with_access(self, access: TopicAccess) -> Self {
+        Self { access: access.into(), ..self }
+    }
+
+    /// Returns the node's limits on the topics of connectors.
+    #[doc(hidden)]
+    pub fn access(&self) -> &TopicAccess {
+        &self.access
     }
 
     pub(crate) fn tokens(&self) -> Option<&Arc<Tokens>> {

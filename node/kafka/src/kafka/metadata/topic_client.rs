@@ -227,9 +227,11 @@ fn rules(resource: &ConfigResource) -> Option<TopicRules> {
     let ages = ["message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"].map(value);
     let age_ms_max = ages.into_iter().flatten().filter_map(|ms| ms.parse().ok()).find(|ms| *ms < i64::MAX);
     let is_stamped_by_broker = value("message.timestamp.type") == Some("LogAppendTime");
+    let has_policy = |name| value("cleanup.policy").is_some_and(|list| list.split(',').any(|it| it.trim() == name));
     (!resource.entries.is_empty()).then(|| TopicRules {
         batch_bytes_max: value("max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(usize::MAX),
-        compacted: value("cleanup.policy").is_some_and(|policy| policy.split(',').any(|p| p.trim() == "compact")),
+        compacted: has_policy("compact"),
+        expires: has_policy("delete") && ["retention.ms", "retention.bytes"].map(value) != [Some("-1"); 2],
         age_ms_max: age_ms_max.filter(|_| !is_stamped_by_broker),
         in_sync_min: value("min.insync.replicas").and_then(|count| count.parse().ok()).unwrap_or(1),
     })
@@ -263,7 +265,13 @@ mod tests {
     #[test]
     fn a_refused_description_is_not_a_topic_without_limits() {
         assert_eq!(rules(&resource(&[])), None);
-        let listed = TopicRules { batch_bytes_max: 1_048_588, compacted: false, age_ms_max: None, in_sync_min: 1 };
+        let listed = TopicRules {
+            batch_bytes_max: 1_048_588,
+            compacted: false,
+            expires: false,
+            age_ms_max: None,
+            in_sync_min: 1,
+        };
         assert_eq!(
             rules(&resource(&[("max.message.bytes", "1048588")])),
             Some(listed),

@@ -406,7 +406,7 @@ impl ProducerClient {
         // of the same producer. So a slow commit succeeds, but must be the producer's last.
         let slow = self.tuning.may_hide_retry(self.usual.commit);
         self.options.topics.history(&self.transactional_id, |it| it.committed(self.usual.commit, answered));
-        definite(wait_for_markers(&self.options, &touched, answered, self.usual.markers))?;
+        definite(wait_for_markers(&self.options, &touched, answered, self.usual.markers).map(drop))?;
         self.usual.markers = answered.elapsed();
         let PhaseDurations { reports, commit, markers } = self.usual;
         let produce = committing - began;

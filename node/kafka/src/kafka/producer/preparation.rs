@@ -21,6 +21,7 @@ use crate::{
         options::Options,
         record::{LedgerFields, OutRecord},
         topic::NO_KEY,
+        topic_access::TopicUse,
     },
     records::{PartitionCounts, Refusal},
 };
@@ -67,7 +68,7 @@ impl PreparedWrite {
     ) -> Result<(), Vec<Error>> {
         let mut tolerated = BTreeMap::new();
         let (mut made, unwritten) = loop {
-            let (made, unwritten) = convert(batch, &tolerated, partitions).map_err(|error| vec![error])?;
+            let (made, unwritten) = convert(batch, &tolerated, options, partitions).map_err(|error| vec![error])?;
             let known = tolerated.len();
             let mut errors = Vec::new();
             for made in &made {
@@ -104,10 +105,18 @@ impl PreparedWrite {
 fn convert(
     batch: &Batch,
     refused: &BTreeMap<u64, Refusal>,
+    options: &Options,
     partitions: &mut PartitionCounts<'_, Error>,
 ) -> Result<(Vec<Batch>, SkippedMessages), Error> {
     let Some(conversion) = &batch.conversion else { return Ok((vec![batch.clone()], SkippedMessages::default())) };
-    let (made, unwritten) = conversion.convert(&batch.records, &batch.target, refused, partitions)?;
+    let (made, unwritten) = conversion.convert(&batch.records, &batch.target, refused, &mut |topic, config| {
+        // All other topics were checked when the stream started.
+        if batch.target.dated.is_some() {
+            let checked = options.topics.access().check(conversion.connector(), TopicUse::Write, topic);
+            checked.map_err(|why| Error::Rejected { what: "cannot write".to_owned(), why, record: None })?;
+        }
+        partitions(topic, config)
+    })?;
     let batch = |(target, records)| Batch {
         target: Arc::new(target),
         records: Arc::new(records),

@@ -42,12 +42,14 @@ pub(crate) type PartitionSpan = (KafkaPartition, Range<i64>);
 /// Waits until the markers of a committed transaction are written. A broker that does not answer may have died between
 /// the decision and the marker, so the outcome is unknown until one answers. A missing topic is not waited for, so that
 /// other streams can continue; the next producer finds out whether it was deleted or only briefly unknown.
+///
+/// Returns the partitions in which another producer's open transaction hides whether the marker is written.
 pub(crate) fn wait_for_markers(
     options: &Options,
     touched: &[PartitionSpan],
     answered: Instant,
     usual: Duration,
-) -> Result<(), Error> {
+) -> Result<Vec<KafkaPartition>, Error> {
     let topics = &options.topics;
     let timeout =
         || topics.marker_latency().timeout(MARKER_TIMEOUT_MIN..=Duration::from_millis(MARKERS_MS_MAX), Instant::now());
@@ -60,9 +62,12 @@ pub(crate) fn wait_for_markers(
     let pause = (usual / 2).clamp(POLL_PAUSE_MIN, POLL_PAUSE_FIRST_MAX);
     loop {
         let stable = poll_stable_offsets(options, touched, pause, answered + timeout(), is_closed);
+        let hidden =
+            touched.iter().zip(&stable).filter(|((_, span), stable)| stable.as_ref().is_ok_and(|at| *at < span.start));
+        let hidden = hidden.map(|((partition, _), _)| partition.clone()).collect();
         let Some(((partition, span), stable)) = touched.iter().zip(stable).find(is_open) else {
             topics.marker_latency().took(answered.elapsed(), Instant::now());
-            return Ok(());
+            return Ok(hidden);
         };
         // Recompute the timeout: other writers may have seen slower markers meanwhile.
         if is_missing(&stable) || answered.elapsed() >= timeout() {

@@ -306,18 +306,30 @@ impl<'a> HistoryReader<'a> {
 
     fn decode(&self, message: &BorrowedMessage<'_>) -> Option<LedgerRecord> {
         let stamp = self.stamp(message)?;
-        let fields = LedgerFields::decode(last_header(message, HEADER_KEY)?);
-        let list = fields.filter(|fields| fields.is_after_gap).and_then(|_| last_header(message, GAP_HEADER));
-        Some(LedgerRecord {
-            offset: message.offset(),
-            epoch: stamp.epoch,
-            sequence: stamp.sequence,
-            received_ms: stamp.received_at_ns / 1_000_000,
-            is_delivered: stamp.subscription != 0,
-            gap_count: fields.map(|fields| fields.gap_count),
-            complete_through_ms: fields.map_or(0, |fields| fields.complete_through_ms),
-            // Without a readable list, the count still shows the gaps.
-            gaps: list.and_then(|list| serde_json::from_slice(list).ok()).unwrap_or_default(),
-        })
+        Some(ledger_record(message.offset(), &stamp, last_header(message, HEADER_KEY)?, || {
+            last_header(message, GAP_HEADER)
+        }))
+    }
+}
+
+/// Decodes the rest of the header `tf`, and the list of gaps if that announces one.
+pub(crate) fn ledger_record<'a>(
+    offset: i64,
+    stamp: &Stamp,
+    header: &[u8],
+    list: impl FnOnce() -> Option<&'a [u8]>,
+) -> LedgerRecord {
+    let fields = LedgerFields::decode(header);
+    let list = fields.filter(|fields| fields.is_after_gap).and_then(|_| list());
+    LedgerRecord {
+        offset,
+        epoch: stamp.epoch,
+        sequence: stamp.sequence,
+        received_ms: stamp.received_at_ns / 1_000_000,
+        is_delivered: stamp.subscription != 0,
+        gap_count: fields.map(|fields| fields.gap_count),
+        complete_through_ms: fields.map_or(0, |fields| fields.complete_through_ms),
+        // Without a readable list, the count still shows the gaps.
+        gaps: list.and_then(|list| serde_json::from_slice(list).ok()).unwrap_or_default(),
     }
 }

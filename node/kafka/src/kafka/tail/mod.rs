@@ -12,6 +12,7 @@ mod reading;
 mod scan;
 
 pub use found::{StreamTail, Tail, TailRecord};
+pub(super) use history::ledger_record;
 pub(crate) use history::{Extent, HistoryReader};
 pub use location::{HistoryScope, StreamLocation};
 pub use reader::TailReader;

@@ -8,12 +8,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rdkafka::{Offset, message::BorrowedMessage};
+use rdkafka::{Message as _, Offset, message::BorrowedMessage};
 use twinfeed_connectors::{TaskError, TopicPartition};
+use twinfeed_transform::Encoded;
 
 use super::{
     client::{Client, Consumer, Offsets},
-    consumer::is_transient,
+    consumer::{encoded, is_transient},
 };
 use crate::kafka::{
     options::Options,
@@ -44,6 +45,10 @@ impl LogReader {
         Ok(Self { client: Client::create(options, &config)? })
     }
 
+    pub(super) fn starts(&self, partitions: &[TopicPartition]) -> Result<Offsets, TaskError> {
+        self.client.bounds(partitions, Offset::Beginning)
+    }
+
     pub(super) fn ends(&self, partitions: &[TopicPartition]) -> Result<Offsets, TaskError> {
         self.client.bounds(partitions, Offset::End)
     }
@@ -62,6 +67,28 @@ impl LogReader {
             }
             thread::sleep(POLL_PAUSE);
         }
+    }
+
+    /// Returns the records in these runs of a partition that ends at `end`, by offset.
+    pub(super) fn read_runs(
+        &self,
+        at: &TopicPartition,
+        runs: &[Range<i64>],
+        end: i64,
+    ) -> Result<BTreeMap<i64, Encoded>, TaskError> {
+        let mut records = BTreeMap::new();
+        let (Some(first), Some(last)) = (runs.first(), runs.last()) else { return Ok(records) };
+        let range = first.start..last.end.min(end);
+        if !range.is_empty() {
+            self.wait_for(&[(at.clone(), range.end)].into())?;
+            self.read(&at.topic, &[(at.partition, range)].into(), |message| {
+                if runs.iter().any(|run| run.contains(&message.offset())) {
+                    records.insert(message.offset(), encoded(at.topic.clone(), message));
+                }
+                Ok(())
+            })?;
+        }
+        Ok(records)
     }
 
     /// Visits the records of a topic in these ranges, by partition. A range may exceed its partition at both ends.

@@ -32,7 +32,25 @@ impl Manifest {
         })
     }
 
-    /// Returns the first run of each partition. One marker ends all its runs, so the first shows whether that is written.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the part in those partitions for which `keeps` holds.
+    pub(super) fn only(mut self, keeps: impl Fn(&str, i32) -> bool) -> Self {
+        self.0.retain(|topic, partitions| {
+            partitions.retain(|number, _| keeps(topic, *number));
+            !partitions.is_empty()
+        });
+        self
+    }
+
+    /// Adds another manifest, whose runs replace those in the same partitions.
+    pub(super) fn update(&mut self, other: Self) {
+        other.0.into_iter().for_each(|(topic, partitions)| self.0.entry(topic).or_default().extend(partitions));
+    }
+
+    /// Returns the first run of each partition.
     pub(super) fn first_runs(&self) -> Vec<PartitionSpan> {
         self.partitions().filter_map(|(partition, runs)| Some((partition, runs.first()?.clone()))).collect()
     }

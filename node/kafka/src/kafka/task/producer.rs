@@ -28,8 +28,8 @@ use crate::kafka::{
     options::Options,
     partition::KafkaPartition,
     producer::{
-        AbortError, CLEARS_MAX, abort_transaction, flush_within, is_open_before, settle, spawn_polling,
-        wait_for_markers,
+        AbortError, CLEARS_MAX, PartitionSpan, abort_transaction, flush_within, is_open_before, poll_stable_offsets,
+        settle, spawn_polling, wait_for_markers,
     },
 };
 
@@ -59,6 +59,10 @@ pub struct TaskProducer {
     options: Options,
     /// The partitions that it has committed to, in which no predecessor has open records.
     clean: Mutex<HashSet<KafkaPartition>>,
+    /// Committed records whose marker cannot be seen yet, because another producer's open transaction precedes them.
+    hidden: Mutex<Manifest>,
+    /// Relaxed is enough: it guards no other data.
+    was_ended_early: AtomicBool,
     /// Stops the thread that serves the reports. Relaxed is enough: it guards no other data.
     is_dropped: Arc<AtomicBool>,
     /// Relaxed is enough: it guards no other data.
@@ -88,6 +92,8 @@ impl TaskProducer {
             tuning,
             options: options.clone(),
             clean: Mutex::default(),
+            hidden: Mutex::default(),
+            was_ended_early: AtomicBool::new(false),
             is_dropped: Arc::default(),
             must_be_replaced: AtomicBool::new(false),
         };
@@ -113,13 +119,25 @@ impl TaskProducer {
         records: &[TaskRecord],
         listing: impl FnOnce(&Manifest) -> Option<TaskRecord>,
     ) -> Result<(), TaskError> {
-        let Some(id) = &self.transactional_id else { return self.deliver(records, &mut Manifest::default()) };
-        let delivered = self.begin_with(records).and_then(|mut manifest| {
+        self.write_in_turn(&[records], listing)
+    }
+
+    /// Like [`Self::write_with_manifest`], but sends each part only when those before it are in the log. A repeated commit request
+    /// can end the transaction at any moment, and must never commit offsets without their records.
+    pub(super) fn write_in_turn(
+        &self,
+        parts: &[&[TaskRecord]],
+        listing: impl FnOnce(&Manifest) -> Option<TaskRecord>,
+    ) -> Result<(), TaskError> {
+        let Some(id) = &self.transactional_id else {
+            return parts.iter().try_for_each(|records| self.deliver(records, &mut Manifest::default()));
+        };
+        let delivered = self.begin_with(parts).and_then(|mut manifest| {
             self.deliver(listing(&manifest).as_slice(), &mut manifest)?;
-            Ok(manifest.first_runs())
+            Ok(manifest)
         });
         // An open transaction would hold up every `read_committed` consumer of its topics until the next attempt.
-        let touched = delivered.inspect_err(|_| drop(self.client.abort_transaction(Duration::from_secs(1))))?;
+        let manifest = delivered.inspect_err(|_| drop(self.client.abort_transaction(Duration::from_secs(1))))?;
         let committing = Instant::now();
         // Never resumed after a timeout: librdkafka can then take one step's result for the next.
         self.client
@@ -129,16 +147,51 @@ impl TaskProducer {
         let answered = Instant::now();
         self.must_be_replaced.fetch_or(self.tuning.may_hide_retry(took), Ordering::Relaxed);
         self.options.topics.history(id, |it| it.committed(took, answered));
-        wait_for_markers(&self.options, &touched, answered, Duration::ZERO).map_err(|error| task_error(&error))?;
-        lock(&self.clean).extend(touched.into_iter().map(|(partition, _)| partition));
+        lock(&self.clean).extend(manifest.partitions().map(|(partition, _)| partition));
+        // This marker also ends the earlier records in its partitions.
+        lock(&self.hidden).update(manifest);
+        self.check_markers()
+    }
+
+    /// Fails if Kafka has skipped a marker of this producer. An idle source must call it too: while its records are open, no other
+    /// source can read the offsets topic.
+    #[doc(hidden)]
+    pub fn check_markers(&self) -> Result<(), TaskError> {
+        let unseen = self.hidden();
+        if !unseen.is_empty() {
+            let hidden = wait_for_markers(
+                &self.options,
+                &unfinished_runs(&self.options, &unseen),
+                Instant::now(),
+                Duration::ZERO,
+            );
+            let hidden = hidden.map_err(|error| task_error(&error))?;
+            *lock(&self.hidden) =
+                unseen.only(|topic, number| hidden.iter().any(|it| it.topic == topic && it.number == number));
+        }
         Ok(())
+    }
+
+    #[doc(hidden)]
+    pub fn has_seen_all_markers(&self) -> bool {
+        lock(&self.hidden).is_empty()
+    }
+
+    pub(super) fn hidden(&self) -> Manifest {
+        lock(&self.hidden).clone()
+    }
+
+    /// Returns whether a write has failed because Kafka had already ended its transaction. Some of its records may be committed.
+    #[doc(hidden)]
+    pub fn was_ended_early(&self) -> bool {
+        self.was_ended_early.load(Ordering::Relaxed)
     }
 
     /// Begins a transaction with the records. If others are open before them in a new partition, it aborts first, because the
     /// commit would include those of a predecessor. Whatever stays open after that belongs to another producer.
-    fn begin_with(&self, records: &[TaskRecord]) -> Result<Manifest, TaskError> {
+    fn begin_with(&self, parts: &[&[TaskRecord]]) -> Result<Manifest, TaskError> {
         for _ in 0..CLEARS_MAX {
-            let manifest = self.begin_and_deliver(records)?;
+            let manifest = self.begin_and_deliver(parts)?;
             let mut unsure = manifest.first_runs();
             unsure.retain(|(partition, _)| !lock(&self.clean).contains(partition));
             if !is_open_before(&self.options, &unsure).map_err(|error| task_error(&error))? {
@@ -146,13 +199,13 @@ impl TaskProducer {
             }
             self.abort()?;
         }
-        self.begin_and_deliver(records)
+        self.begin_and_deliver(parts)
     }
 
-    fn begin_and_deliver(&self, records: &[TaskRecord]) -> Result<Manifest, TaskError> {
+    fn begin_and_deliver(&self, parts: &[&[TaskRecord]]) -> Result<Manifest, TaskError> {
         self.client.begin_transaction().map_err(|error| self.client.error("begin a Kafka transaction", &error))?;
         let mut manifest = Manifest::default();
-        self.deliver(records, &mut manifest)?;
+        parts.iter().try_for_each(|records| self.deliver(records, &mut manifest))?;
         Ok(manifest)
     }
 
@@ -165,7 +218,7 @@ impl TaskProducer {
             let record = Encoded { topic, partition: None, timestamp_ms: None, key, value: None, headers: Vec::new() };
             TaskRecord { partition: *number, record }
         };
-        self.begin_and_deliver(&partitions.iter().map(record).collect::<Vec<_>>())?;
+        self.begin_and_deliver(&[&partitions.iter().map(record).collect::<Vec<_>>()])?;
         self.abort()
     }
 
@@ -188,7 +241,10 @@ impl TaskProducer {
         let deadline = Instant::now() + DELIVERY_TIMEOUT + REQUEST_TIMEOUT;
         let failed = |position: usize, code| {
             let topic = records.get(position).map_or("", |it| &it.record.topic);
-            match context.wait_until(Instant::now()).why_purged() {
+            let reports = context.wait_until(Instant::now() + FAILURE_CHECK_INTERVAL);
+            let is_refused_as_late = reports.failed.iter().any(|it| it.code == Code::InvalidTransactionalState);
+            self.was_ended_early.fetch_or(is_refused_as_late, Ordering::Relaxed);
+            match reports.why_purged() {
                 Some(why) => TaskError::Unavailable(format!("cannot write to Kafka: {why}")),
                 None => self.client.error_of(&format!("write to topic {topic}"), code),
             }
@@ -239,6 +295,21 @@ impl Drop for TaskProducer {
         // An abandoned producer must not send what is still queued.
         self.client.purge(PurgeConfig::default().queue().inflight());
     }
+}
+
+/// Returns the run of each partition that shows whether its marker is written: the first that consumers cannot read yet. That may
+/// be a later one if a repeated commit has put a marker between two runs.
+pub(super) fn unfinished_runs(options: &Options, manifest: &Manifest) -> Vec<PartitionSpan> {
+    let mut spans = manifest.first_runs();
+    if manifest.partitions().any(|(_, runs)| runs.len() > 1) {
+        let stable = poll_stable_offsets(options, &spans, Duration::ZERO, Instant::now(), |_, _| true);
+        for (((_, span), (_, runs)), stable) in spans.iter_mut().zip(manifest.partitions()).zip(stable) {
+            if let Some(run) = runs.iter().find(|run| stable.as_ref().is_ok_and(|at| *at < run.end)) {
+                span.clone_from(run);
+            }
+        }
+    }
+    spans
 }
 
 /// Estimates the size of a record in a request.

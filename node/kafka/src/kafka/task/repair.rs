@@ -3,27 +3,26 @@
 //! Such records stay open until their producer's next marker, which would commit or abort them whatever was decided. So a new
 //! producer aborts them, and then looks at the transaction's manifest. If any part of the transaction is visible, it was
 //! committed, and the producer copies the other parts from the log into a new transaction.
+//!
+//! Every new producer verifies the last transaction, whether or not it finds anything open. A repair therefore has no state
+//! outside Kafka, and the next producer finishes one that was interrupted at any step.
 
 use std::{
     collections::BTreeMap,
     ops::Range,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
 
-use rdkafka::{Message as _, Offset};
+use rdkafka::Offset;
 use twinfeed_connectors::{TaskError, TopicPartition};
 
 use super::{
     client::{REQUEST_TIMEOUT, task_error},
-    consumer::encoded,
     log_reader::LogReader,
     manifest::Manifest,
-    producer::{TaskProducer, TaskRecord},
-    source_offsets::{ProducerIdentity, SourceOffsets, StoredOffsets},
+    producer::{TaskProducer, TaskRecord, unfinished_runs},
+    source_offsets::{ProducerIdentity, SourceOffsets, StoredOffsets, Unverified},
 };
 use crate::kafka::{
     error::Error,
@@ -50,7 +49,7 @@ pub struct Repair<'a> {
     pub offsets: &'a SourceOffsets,
     pub producer: &'a TaskProducer,
     pub identity: &'a ProducerIdentity,
-    /// Set from the abort until the repair is complete, because nothing is open in between. Relaxed: it guards no other data.
+    /// Set from finding open records until the last transaction is verified. Relaxed: it guards no other data.
     pub is_due: &'a AtomicBool,
 }
 
@@ -61,25 +60,36 @@ impl Repair<'_> {
         self.close(self.offsets.partitions().into_iter().map(|it| (partition(it), 0..i64::MAX)).collect()).map(drop)
     }
 
-    /// Makes the last transaction visible in all of its partitions or in none. Reads no topic unless something was open.
+    /// Makes the last transaction visible in all of its partitions or in none.
     pub fn complete_last_transaction(&self, stored: &StoredOffsets) -> Result<Option<Repaired>, TaskError> {
-        let committed = stored.manifest(self.identity).unwrap_or_default();
-        self.close(committed.first_runs())?;
-        if !self.is_due.load(Ordering::Relaxed) {
-            return Ok(None);
+        let unverified = self.offsets.unverified(stored, self.identity)?;
+        let repaired = self.complete(stored, &unverified)?;
+        if unverified != Unverified::default() && !matches!(repaired, Some(Repaired::Rewritten(_))) {
+            // A manifest is verified only once, because a topic that is recreated later has other records at its offsets.
+            self.producer.write(&[self.offsets.producer_record(stored, self.identity, true)])?;
         }
-        let repaired = match self.find_missing(stored, &committed) {
-            Ok(missing) if missing.is_empty() => None,
-            Ok(missing) => {
-                let listing = |manifest: &_| Some(self.offsets.manifest_record(stored, self.identity, manifest));
-                self.producer.write_with_manifest(&missing, listing)?;
-                Some(Repaired::Rewritten(missing.len()))
-            }
-            Err(TaskError::Blocked(why)) => Some(Repaired::Unverified(why)),
-            Err(error) => return Err(error),
-        };
         self.is_due.store(false, Ordering::Relaxed);
         Ok(repaired)
+    }
+
+    fn complete(&self, stored: &StoredOffsets, unverified: &Unverified) -> Result<Option<Repaired>, TaskError> {
+        if *unverified == Unverified::default() {
+            return Ok(None);
+        }
+        match self.find_missing(unverified) {
+            Ok(missing) if missing.is_empty() => Ok(None),
+            Ok(missing) => {
+                let (offsets, records): (Vec<_>, Vec<_>) =
+                    missing.into_iter().partition(|it| *it.record.topic == *self.offsets.topic());
+                self.offsets.commit(stored, (self.producer, self.identity), &records, &offsets)?;
+                Ok(Some(Repaired::Rewritten(records.len() + offsets.len())))
+            }
+            Err(TaskError::Blocked(why)) => {
+                tracing::warn!(producer = self.identity.transactional_id, why, "task.unverified");
+                Ok(self.is_due.load(Ordering::Relaxed).then_some(Repaired::Unverified(why)))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Aborts the producer's open records in the partitions whose last stable offset stays within their span. Returns the
@@ -122,53 +132,37 @@ impl Repair<'_> {
         Ok(ends)
     }
 
-    /// Returns the invisible records of the last transaction that was committed.
-    fn find_missing(&self, stored: &StoredOffsets, committed: &Manifest) -> Result<Vec<TaskRecord>, TaskError> {
-        let written = self.offsets.manifests(stored, self.identity)?;
-        let later = written.iter().rev().take_while(|manifest| *manifest != committed);
-        for manifest in later.chain([committed]) {
-            let ends = self.close(manifest.first_runs())?;
-            let mut has_visible = false;
-            let mut missing = Vec::new();
-            for (partition, runs) in manifest.partitions() {
-                let Some(end) = ends.get(&partition) else { continue };
-                // This order does not take a record for missing that Kafka deletes in between.
-                let visible = read(&LogReader::committed(self.options)?, &partition, runs, *end)?;
-                let mut all = read(&LogReader::uncommitted(self.options)?, &partition, runs, *end)?;
-                has_visible |= !visible.is_empty();
-                all.retain(|offset, _| !visible.contains_key(offset));
-                missing.extend(all.into_values());
-            }
-            if has_visible || manifest == committed {
-                return Ok(missing);
+    /// Returns the invisible records of the last transaction that was committed, and of the earlier ones that its listing names.
+    fn find_missing(&self, unverified: &Unverified) -> Result<Vec<TaskRecord>, TaskError> {
+        let reader = LogReader::committed(self.options)?;
+        for listed in unverified.doubtful.iter().rev().chain([&unverified.committed]) {
+            let (has_visible, missing) = self.inspect(&reader, &listed.records)?;
+            if has_visible || *listed == unverified.committed {
+                return Ok([self.inspect(&reader, &listed.earlier)?.1, missing].concat());
             }
         }
         Ok(Vec::new())
     }
-}
 
-/// Returns the records in these runs of a partition that ends at `end`, by offset.
-fn read(
-    reader: &LogReader,
-    partition: &KafkaPartition,
-    runs: &[Range<i64>],
-    end: i64,
-) -> Result<BTreeMap<i64, TaskRecord>, TaskError> {
-    let mut records = BTreeMap::new();
-    let (Some(first), Some(last)) = (runs.first(), runs.last()) else { return Ok(records) };
-    let topic: Arc<str> = partition.topic.as_str().into();
-    let range = first.start..last.end.min(end);
-    if !range.is_empty() {
-        reader.wait_for(&[(TopicPartition { topic: topic.clone(), partition: partition.number }, range.end)].into())?;
-        reader.read(&topic, &[(partition.number, range)].into(), |message| {
-            if runs.iter().any(|run| run.contains(&message.offset())) {
-                let record = TaskRecord { partition: partition.number, record: encoded(topic.clone(), message) };
-                records.insert(message.offset(), record);
+    /// Closes the records of a manifest. Returns whether any of them is visible, and those that are not.
+    fn inspect(&self, reader: &LogReader, manifest: &Manifest) -> Result<(bool, Vec<TaskRecord>), TaskError> {
+        let ends = self.close(unfinished_runs(self.options, manifest))?;
+        let mut has_visible = false;
+        let mut missing = Vec::new();
+        for (partition, runs) in manifest.partitions() {
+            let Some(end) = ends.get(&partition) else { continue };
+            let at = TopicPartition { topic: partition.topic.into(), partition: partition.number };
+            // This order does not take a record for missing that Kafka deletes in between.
+            let visible = reader.read_runs(&at, runs, *end)?;
+            has_visible |= !visible.is_empty();
+            if runs.iter().cloned().flatten().nth(visible.len()).is_some() {
+                let mut all = LogReader::uncommitted(self.options)?.read_runs(&at, runs, *end)?;
+                all.retain(|offset, _| !visible.contains_key(offset));
+                missing.extend(all.into_values().map(|record| TaskRecord { partition: at.partition, record }));
             }
-            Ok(())
-        })?;
+        }
+        Ok((has_visible, missing))
     }
-    Ok(records)
 }
 
 /// Fences the producers, and returns once their last transactions have ended and are complete.
@@ -182,7 +176,8 @@ pub fn fence(
     for identity in producers {
         let producer = TaskProducer::open(options, Some(&identity.transactional_id), [])?;
         let repair = Repair { options, offsets, producer: &producer, identity, is_due: &AtomicBool::new(false) };
-        repairs.extend(repair.complete_last_transaction(stored)?);
+        // All tasks of a new configuration do this at once and fence each other, so it writes only if records are missing.
+        repairs.extend(repair.complete(stored, &offsets.unverified(stored, identity)?)?);
     }
     Ok(repairs)
 }

@@ -2,17 +2,31 @@
 //! value is the offset. The same topic lists the connector's producers, so that those of an earlier configuration can be
 //! fenced (docs/adr/0037).
 
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+};
 
 use bytes::Bytes;
-use rdkafka::Message as _;
+use rdkafka::{Message as _, message::BorrowedMessage};
 use serde_json::{Value, json};
 use twinfeed_connectors::{JsonObject, SourceOffset, TaskError, TopicPartition};
 use twinfeed_transform::Encoded;
 
-use super::{client::task_error, log_reader::LogReader, manifest::Manifest, producer::TaskRecord};
+use super::{
+    client::task_error,
+    log_reader::LogReader,
+    manifest::Manifest,
+    producer::{TaskProducer, TaskRecord},
+};
 use crate::{
-    kafka::{metadata::TopicCreation, options::Options, topic::ensure},
+    kafka::{
+        metadata::TopicCreation,
+        options::Options,
+        topic::{create_compacted, ensure},
+        topic_access::TopicUse,
+    },
     records::partition_of,
 };
 
@@ -20,10 +34,12 @@ use crate::{
 const PRODUCER: &str = "twinfeed.producer";
 /// The member of a producer's listing that says where the records of its last transaction are. Persisted.
 const MANIFEST: &str = "records";
+/// The member for the records of earlier transactions whose markers have not been seen yet. Persisted.
+const EARLIER: &str = "earlier";
 /// A larger manifest, of many thousand partitions, is left out, so that the topic does not refuse its record.
 const MANIFEST_BYTES_MAX: usize = 512 << 10;
 /// Only closed segments are compacted, and every start of a task reads the whole topic.
-const SEGMENT_BYTES: usize = 4 << 20;
+const SMALL_SEGMENTS: [(&str, &str); 1] = [("segment.bytes", "4194304")];
 
 /// A task's transactional id, and the configuration that it belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,7 +71,7 @@ impl ProducerIdentity {
 /// The place of one connector's offsets.
 #[derive(Clone)]
 pub struct SourceOffsets {
-    options: Options,
+    pub(super) options: Options,
     connector: String,
     topic: Arc<str>,
     partitions: usize,
@@ -66,12 +82,18 @@ pub struct SourceOffsets {
 pub struct StoredOffsets {
     /// By the partition's canonical text.
     entries: BTreeMap<String, Entry>,
+    /// The partitions whose offset an operator has removed at some time.
+    removed: BTreeSet<String>,
+    /// The offset and the timestamp of the first record in each partition of the topic, whatever its connector.
+    pub(super) oldest: BTreeMap<i32, (i64, i64)>,
 }
 
 #[derive(Debug)]
 struct Entry {
     /// The key as it was written. Kafka Connect orders its members differently, which selects another Kafka partition.
     key: Bytes,
+    /// Its offset in the topic.
+    at: i64,
     stored: SourceOffset,
 }
 
@@ -90,28 +112,47 @@ impl StoredOffsets {
         })
     }
 
-    /// Returns the manifest of a producer's last committed transaction.
-    pub(super) fn manifest(&self, producer: &ProducerIdentity) -> Option<Manifest> {
-        manifest_in(&self.entries.get(&canonical(&producer.partition()))?.stored.offset)
+    /// Returns whether the topic has an offset for this source partition, or its removal.
+    #[doc(hidden)]
+    pub fn knows(&self, partition: &JsonObject) -> bool {
+        let name = canonical(partition);
+        self.entries.contains_key(&name) || self.removed.contains(&name)
     }
 
-    fn apply(&mut self, connector: &str, key: &[u8], value: Option<&[u8]>) -> Result<(), serde_json::Error> {
+    fn apply(&mut self, connector: &str, message: &BorrowedMessage<'_>) -> Result<(), serde_json::Error> {
+        let (key, value, at) = (message.key().unwrap_or_default(), message.payload(), message.offset());
+        self.oldest.entry(message.partition()).or_insert_with(|| (at, message.timestamp().to_millis().unwrap_or(0)));
         let parsed = serde_json::from_slice::<(String, JsonObject)>(key);
         let Some((_, partition)) = parsed.ok().filter(|(name, _)| name == connector) else { return Ok(()) };
         let name = canonical(&partition);
         match serde_json::from_slice(value.unwrap_or(b"null"))? {
             Some(offset) => {
-                let entry = Entry { key: Bytes::copy_from_slice(key), stored: SourceOffset { partition, offset } };
+                let entry = Entry { key: Bytes::copy_from_slice(key), at, stored: SourceOffset { partition, offset } };
                 self.entries.insert(name, entry)
             }
-            None => self.entries.remove(&name),
+            None => {
+                self.removed.insert(name.clone());
+                self.entries.remove(&name)
+            }
         };
         Ok(())
     }
 }
 
-fn manifest_in(listing: &JsonObject) -> Option<Manifest> {
-    serde_json::from_value(listing.get(MANIFEST)?.clone()).ok()
+/// The manifests in one listing of a producer.
+#[derive(Default, PartialEq)]
+pub(super) struct Listed {
+    pub(super) records: Manifest,
+    pub(super) earlier: Manifest,
+}
+
+/// The transactions of a producer that may be incomplete.
+#[derive(Default, PartialEq)]
+pub(super) struct Unverified {
+    /// The last one whose listing is committed.
+    pub(super) committed: Listed,
+    /// The later ones, in order.
+    pub(super) doubtful: Vec<Listed>,
 }
 
 fn canonical(partition: &JsonObject) -> String {
@@ -127,11 +168,11 @@ impl SourceOffsets {
 
     /// Looks the topic up, and creates it if `creation` allows that. Only its replication factor is used.
     pub fn open(options: &Options, topic: &str, connector: &str, creation: &TopicCreation) -> Result<Self, TaskError> {
-        let properties = [("cleanup.policy", "compact".to_owned()), ("segment.bytes", SEGMENT_BYTES.to_string())];
-        let properties = properties.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-        let creation = TopicCreation { partitions: 1, properties, ..creation.clone() };
-        let found = ensure(options, [(topic.to_owned(), creation)].into()).into_values().next();
-        let partitions = found.expect("one result for each topic").map_err(|error| task_error(&error))?.partitions;
+        let creation = TopicCreation { partitions: 1, ..creation.clone() };
+        let found = create_compacted(topic, creation, &[&SMALL_SEGMENTS], |creation| {
+            ensure(options, [(topic.to_owned(), creation)].into()).remove(topic).expect("one result for each topic")
+        });
+        let partitions = found.map_err(|error| task_error(&error))?.partitions;
         if options.topics.limits(topic).rules.is_some_and(|rules| !rules.compacted) {
             let text = format!("topic {topic} would delete old offsets; set its cleanup.policy to compact");
             return Err(TaskError::Blocked(text));
@@ -147,7 +188,7 @@ impl SourceOffsets {
         (0..self.partitions as i32).map(|partition| TopicPartition { topic: self.topic.clone(), partition }).collect()
     }
 
-    fn whole_topic(&self) -> BTreeMap<i32, Range<i64>> {
+    pub(super) fn whole_topic(&self) -> BTreeMap<i32, Range<i64>> {
         (0..self.partitions as i32).map(|partition| (partition, 0..i64::MAX)).collect()
     }
 
@@ -158,27 +199,72 @@ impl SourceOffsets {
         reader.wait_for(&LogReader::uncommitted(&self.options)?.ends(&self.partitions())?)?;
         let mut stored = StoredOffsets::default();
         reader.read(&self.topic, &self.whole_topic(), |message| {
-            stored.apply(&self.connector, message.key().unwrap_or_default(), message.payload()).map_err(|_| {
+            stored.apply(&self.connector, message).map_err(|_| {
                 TaskError::Blocked(format!("offset {} of topic {} is not a JSON object", message.offset(), self.topic))
             })
         })?;
         Ok(stored)
     }
 
-    /// Returns a producer's manifests in order, also those of aborted transactions.
-    pub(super) fn manifests(
+    /// Returns the manifests in a producer's last committed listing, and in those after it.
+    pub(super) fn unverified(
         &self,
         stored: &StoredOffsets,
         producer: &ProducerIdentity,
-    ) -> Result<Vec<Manifest>, TaskError> {
-        let key = self.producer_record(stored, producer, false).record.key;
-        let mut manifests = Vec::new();
-        LogReader::uncommitted(&self.options)?.read(&self.topic, &self.whole_topic(), |message| {
-            let listing = message.payload().filter(|_| message.key() == key.as_deref());
-            manifests.extend(listing.and_then(|text| manifest_in(&serde_json::from_slice(text).ok()?)));
-            Ok(())
+    ) -> Result<Unverified, TaskError> {
+        let Some(last) = stored.entries.get(&canonical(&producer.partition())) else {
+            return Ok(Unverified::default());
+        };
+        let committed = self.listed(&last.stored.offset);
+        let mut doubtful = Vec::new();
+        let rest = [(partition_of(&last.key, self.partitions as i32), last.at + 1..i64::MAX)].into();
+        self.visit_listings(&LogReader::uncommitted(&self.options)?, &rest, |message, listed| {
+            doubtful.extend(Some(listed).filter(|it| message.key() == Some(&last.key) && !it.records.is_empty()));
         })?;
-        Ok(manifests)
+        Ok(Unverified { committed, doubtful })
+    }
+
+    /// Visits the listings of the connector's producers in these ranges of the topic.
+    pub(super) fn visit_listings(
+        &self,
+        reader: &LogReader,
+        ranges: &BTreeMap<i32, Range<i64>>,
+        mut visit: impl FnMut(&BorrowedMessage<'_>, Listed),
+    ) -> Result<(), TaskError> {
+        let prefix = format!("[{},{{\"{PRODUCER}\":", Value::from(self.connector.as_str()));
+        reader.read(&self.topic, ranges, |message| {
+            let value =
+                message.payload().filter(|_| message.key().is_some_and(|key| key.starts_with(prefix.as_bytes())));
+            if let Some(Ok(listing)) = value.map(serde_json::from_slice) {
+                visit(message, self.listed(&listing));
+            }
+            Ok(())
+        })
+    }
+
+    /// A team can write anything to an offsets topic of its own, so only the topics that the connector may write to count.
+    fn listed(&self, listing: &JsonObject) -> Listed {
+        let access = self.options.topics.access();
+        let [records, earlier] = [MANIFEST, EARLIER].map(|member| {
+            let manifest: Manifest =
+                listing.get(member).and_then(|it| serde_json::from_value(it.clone()).ok()).unwrap_or_default();
+            manifest.only(|topic, _| topic == self.topic() || access.allows(&self.connector, TopicUse::Write, topic))
+        });
+        Listed { records, earlier }
+    }
+
+    /// Writes the records, then the offsets, and then the manifest of both, in one transaction.
+    #[doc(hidden)]
+    pub fn commit(
+        &self,
+        stored: &StoredOffsets,
+        (producer, identity): (&TaskProducer, &ProducerIdentity),
+        records: &[TaskRecord],
+        offsets: &[TaskRecord],
+    ) -> Result<(), TaskError> {
+        producer.write_in_turn(&[records, offsets], |it| {
+            Some(self.listing_record(stored, identity, it, &producer.hidden()))
+        })
     }
 
     /// Returns the record that stores or removes an offset.
@@ -205,7 +291,18 @@ impl SourceOffsets {
         producer: &ProducerIdentity,
         manifest: &Manifest,
     ) -> TaskRecord {
+        self.listing_record(stored, producer, manifest, &Manifest::default())
+    }
+
+    fn listing_record(
+        &self,
+        stored: &StoredOffsets,
+        producer: &ProducerIdentity,
+        manifest: &Manifest,
+        earlier: &Manifest,
+    ) -> TaskRecord {
         let mut listing = producer.listing();
+        listing.extend((!earlier.is_empty()).then(|| (EARLIER.to_owned(), json!(earlier))));
         listing.insert(MANIFEST.to_owned(), json!(manifest));
         let record = self.record(stored, &producer.partition(), Some(&listing));
         let is_too_large = record.record.value.as_ref().is_some_and(|value| value.len() > MANIFEST_BYTES_MAX);

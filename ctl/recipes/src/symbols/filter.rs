@@ -5,7 +5,7 @@ use serde_json::Value;
 
 /// An entry matches if all conditions of any one list hold.
 #[derive(Debug)]
-pub(super) struct Filter {
+pub struct Filter {
     any_of: Vec<Vec<Condition>>,
 }
 
@@ -17,7 +17,7 @@ struct Condition {
 }
 
 impl Filter {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let mut any_of = Vec::new();
         let mut all = Vec::new();
         let mut rest = text;

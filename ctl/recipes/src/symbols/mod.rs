@@ -1,17 +1,23 @@
 //! Finds the symbols in a list, which is plain text or JSON. A list that could be read in two ways is refused, because a
 //! misread list removes symbols.
 
+mod filter;
+mod heading;
+
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{
-    filter::Filter,
-    heading::{self, FirstEntry},
-    keys::{FIELD, LIST, MATCH},
-    some_of,
-};
+pub use self::filter::Filter;
+use self::heading::FirstEntry;
 
+/// The keys of a market that make its [`Selection`].
+pub const LIST: &str = "twinfeed.market.symbols.list";
+pub const FIELD: &str = "twinfeed.market.symbols.field";
+pub const MATCH: &str = "twinfeed.market.symbols.match";
+
+/// The number of symbols that a message names.
+const SHOWN_MAX: usize = 10;
 /// This fills 500 connectors of 200 symbols. A longer list is probably the wrong file.
 const SYMBOLS_MAX: usize = 100_000;
 /// Long enough for the 78-digit identifiers of prediction markets.
@@ -24,36 +30,36 @@ const NOT_IN_A_SYMBOL: [char; 10] = [',', ';', '"', '`', '\\', '<', '>', '{', '}
 
 /// Where the symbols are in a JSON document.
 #[derive(Debug, Default)]
-pub(super) struct Selection {
+pub struct Selection {
     /// The pointer to the entries; None for the whole document.
-    pub(super) list: Option<String>,
+    pub list: Option<String>,
     /// The pointer to the name in an entry. Without it, the name is the entry itself, or its key in an object.
-    pub(super) field: Option<String>,
-    pub(super) filter: Option<Filter>,
+    pub field: Option<String>,
+    pub filter: Option<Filter>,
 }
 
 impl Selection {
-    pub(super) fn needs_json(&self) -> bool {
+    pub fn needs_json(&self) -> bool {
         self.list.is_some() || self.field.is_some() || self.filter.is_some()
     }
 }
 
 /// The content of a list.
 #[derive(Debug, Default)]
-pub(super) struct Listed {
+pub struct Listed {
     /// At least one symbol, in the order of the list. No two are equal, whatever their case.
-    pub(super) symbols: Vec<String>,
-    pub(super) warnings: Vec<String>,
+    pub symbols: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// Reads the comma-separated value of a key.
-pub(super) fn of_key(value: &str) -> Result<Listed, String> {
-    let symbols = super::split(value).filter(|it| !it.starts_with(SECTION)).map(checked).collect::<Result<_, _>>()?;
+pub fn of_key(value: &str) -> Result<Listed, String> {
+    let symbols = split(value).filter(|it| !it.starts_with(SECTION)).map(checked).collect::<Result<_, _>>()?;
     distinct(Listed { symbols, warnings: Vec::new() })
 }
 
 /// Reads a file or a response.
-pub(super) fn of_document(text: &str, selection: &Selection) -> Result<Listed, String> {
+pub fn of_document(text: &str, selection: &Selection) -> Result<Listed, String> {
     let content = trim(text);
     if content.starts_with(['[', '{']) {
         distinct(Listed { symbols: of_json(content, selection)?, warnings: Vec::new() })
@@ -201,4 +207,15 @@ fn distinct(Listed { symbols, mut warnings }: Listed) -> Result<Listed, String> 
         1..=SYMBOLS_MAX => Ok(Listed { symbols, warnings }),
         count => Err(format!("the list has {count} symbols, but the limit is {SYMBOLS_MAX}")),
     }
+}
+
+/// Returns the symbols in the value of a key.
+pub fn split(value: &str) -> impl Iterator<Item = &str> {
+    value.split(',').map(str::trim).filter(|symbol| !symbol.is_empty())
+}
+
+/// Names the first few symbols, for a message.
+pub fn some_of(symbols: &[String]) -> String {
+    let more = if symbols.len() > SHOWN_MAX { ", ..." } else { "" };
+    format!("{}{more}", symbols[..symbols.len().min(SHOWN_MAX)].join(", "))
 }
