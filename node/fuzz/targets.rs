@@ -2,6 +2,8 @@
 
 #![allow(clippy::disallowed_methods, reason = "the websocket target runs its session on its own runtime")]
 
+#[path = "markets.rs"]
+mod markets;
 #[path = "registry.rs"]
 mod registry;
 
@@ -35,9 +37,12 @@ type Target = fn(&[u8]);
 const IGNORED_FIELD: &str = "left out";
 
 /// The targets by name. Each has a directory of that name in `corpora`.
-pub(crate) const TARGETS: [(&str, Target); 11] = [
+pub(crate) const TARGETS: [(&str, Target); 15] = [
     ("apply", apply),
+    ("archive", markets::archive),
+    ("checkpoints", markets::checkpoints),
     ("connector", connector),
+    ("headers", markets::headers),
     ("identity", identity),
     ("node", node),
     ("raft", |bytes| _ = raft::is_message(bytes)),
@@ -45,6 +50,7 @@ pub(crate) const TARGETS: [(&str, Target); 11] = [
     ("registry", registry::convert),
     ("relay", |bytes| _ = relay::is_message(bytes)),
     ("snapshot", snapshot_of_a_merge),
+    ("symbols", markets::symbols),
     ("transform", transform),
     ("websocket", websocket),
 ];
