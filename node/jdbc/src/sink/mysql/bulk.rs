@@ -16,8 +16,8 @@ use crate::{
 const PARAMETERS_MAX: usize = 8192;
 /// An upper bound on what a packet holds for one parameter besides its text.
 const PARAMETER_BYTES: usize = 16;
-/// A decimal. With a float, `IF` would round its other value.
-const BELOW_ALL_INTEGERS: &str = "-100000000000000000000";
+/// The error of a subquery that has several rows where one value is expected.
+const SEVERAL_ROWS: &str = "1242";
 
 /// What a session requires of the rows that it is sent.
 #[derive(Debug, Clone, Copy)]
@@ -35,23 +35,7 @@ pub(super) async fn write(connection: &mut MySql, run: &Run<'_>, encoding: Encod
     let insert = format!("INSERT INTO {} VALUES {}", sql.table_and_columns(), sql.placeholders());
     let (statement, otherwise) = match run.layout.operation {
         Operation::Insert => return insert_many(connection, run, "", encoding).await,
-        Operation::Upsert if conflicts_only_by_key(&run.layout) => {
-            let mut changes = sql.join(sql.values(), ", ", |_, name, _| format!("{name} = VALUES({name})"));
-            if changes.is_empty() {
-                changes = sql.join(sql.keys(), ", ", |_, name, _| format!("{name} = {name}"));
-            }
-            // MySQL's exhausted counter repeats its last number, and the row with that number must not be overwritten.
-            // A number that is out of range makes the statement fail instead.
-            let mut columns = run.layout.table.columns.iter().enumerate();
-            if let Some((_, counter)) = columns.find(|(at, it)| it.is_counter && !run.layout.columns.contains(at)) {
-                let has_key = sql.join(sql.keys(), " AND ", |_, name, _| format!("{name} = VALUES({name})"));
-                changes += &format!(
-                    ", {name} = IF({has_key}, {name}, {BELOW_ALL_INTEGERS})",
-                    name = Dialect::MySql.quote(&counter.name)
-                );
-            }
-            return insert_many(connection, run, &format!(" ON DUPLICATE KEY UPDATE {changes}"), encoding).await;
-        }
+        Operation::Upsert if conflicts_only_by_key(&run.layout) => return upsert_many(connection, run, encoding).await,
         Operation::Upsert => (sql.update_one(), Some(insert)),
         Operation::Update => (sql.update_one(), None),
         Operation::Delete => (sql.delete_one(), None),
@@ -75,6 +59,33 @@ fn conflicts_only_by_key(layout: &Layout) -> bool {
     let is_new_number = |at: &usize| layout.table.columns[*at].is_counter && !layout.columns.contains(at);
     let indexes = &layout.table.unique_keys;
     indexes.iter().any(is_key) && indexes.iter().all(|index| is_key(index) || index.iter().flatten().any(is_new_number))
+}
+
+async fn upsert_many(connection: &mut MySql, run: &Run<'_>, encoding: Encoding) -> Result<(), DbError> {
+    let sql = Statements { layout: &run.layout, dialect: Dialect::MySql };
+    let mut changes = sql.join(sql.values(), ", ", |_, name, _| format!("{name} = VALUES({name})"));
+    if changes.is_empty() {
+        changes = sql.join(sql.keys(), ", ", |_, name, _| format!("{name} = {name}"));
+    }
+    let mut columns = run.layout.table.columns.iter().enumerate();
+    let counter = columns.find(|(at, it)| it.is_counter && !run.layout.columns.contains(at));
+    if counter.is_some() {
+        // MySQL's exhausted counter repeats its last number, which would overwrite the row that has it. An expression cannot raise
+        // an error, so a subquery fails the statement if the row has another key.
+        changes += &sql.join(sql.keys(), "", |_, name, _| {
+            format!(", {name} = IF(IF({name} = VALUES({name}), 1, (SELECT 1 UNION ALL SELECT 2)), {name}, {name})")
+        });
+    }
+    match (insert_many(connection, run, &format!(" ON DUPLICATE KEY UPDATE {changes}"), encoding).await, counter) {
+        (Err(error), Some((_, Column { name, .. }))) if error.code == SEVERAL_ROWS => {
+            let table = &run.layout.table.sql_name;
+            Err(DbError::new(
+                ErrorKind::Blocked,
+                format!("the AUTO_INCREMENT of {name} in {table} seems to be exhausted; widen that column ({error})"),
+            ))
+        }
+        (outcome, _) => outcome,
+    }
 }
 
 async fn insert_many(connection: &mut MySql, run: &Run<'_>, suffix: &str, encoding: Encoding) -> Result<(), DbError> {
