@@ -158,17 +158,18 @@ impl TaskProducer {
     #[doc(hidden)]
     pub fn check_markers(&self) -> Result<(), TaskError> {
         let unseen = self.hidden();
-        if !unseen.is_empty() {
-            let hidden = wait_for_markers(
-                &self.options,
-                &unfinished_runs(&self.options, &unseen),
-                Instant::now(),
-                Duration::ZERO,
-            );
-            let hidden = hidden.map_err(|error| task_error(&error))?;
-            *lock(&self.hidden) =
-                unseen.only(|topic, number| hidden.iter().any(|it| it.topic == topic && it.number == number));
+        if unseen.is_empty() {
+            return Ok(());
         }
+        let checked = unfinished_runs(&self.options, &unseen);
+        let hidden = wait_for_markers(&self.options, &checked, Instant::now(), Duration::ZERO);
+        let mut hidden = hidden.map_err(|error| task_error(&error))?;
+        // Only its last run shows that a partition is done.
+        let with_later_runs =
+            unseen.partitions().zip(&checked).filter(|((_, runs), (_, run))| runs.last() != Some(run));
+        hidden.extend(with_later_runs.map(|((partition, _), _)| partition));
+        *lock(&self.hidden) =
+            unseen.only(|topic, number| hidden.iter().any(|it| it.topic == topic && it.number == number));
         Ok(())
     }
 
@@ -297,14 +298,14 @@ impl Drop for TaskProducer {
     }
 }
 
-/// Returns the run of each partition that shows whether its marker is written: the first that consumers cannot read yet. That may
-/// be a later one if a repeated commit has put a marker between two runs.
+/// Returns the first run of each partition that consumers cannot read yet, or else its last. One marker usually ends all runs, but
+/// a repeated commit can put another between them.
 pub(super) fn unfinished_runs(options: &Options, manifest: &Manifest) -> Vec<PartitionSpan> {
     let mut spans = manifest.first_runs();
     if manifest.partitions().any(|(_, runs)| runs.len() > 1) {
         let stable = poll_stable_offsets(options, &spans, Duration::ZERO, Instant::now(), |_, _| true);
         for (((_, span), (_, runs)), stable) in spans.iter_mut().zip(manifest.partitions()).zip(stable) {
-            if let Some(run) = runs.iter().find(|run| stable.as_ref().is_ok_and(|at| *at < run.end)) {
+            if let Some(run) = stable.ok().and_then(|at| runs.iter().find(|run| at < run.end).or(runs.last())) {
                 span.clone_from(run);
             }
         }
