@@ -78,10 +78,14 @@ fn a_quiet_symbol_gets_a_book_after_the_numbers_have_restarted() {
 #[test]
 fn a_refusal_without_retry_after_pauses_the_requests_and_is_a_problem() {
     let cluster = &TestCluster::start(1);
-    let began = Instant::now();
     let exchange = create(cluster, "--forbidden", &[("twinfeed.snapshot.requests.per.minute", "600")]);
-    cluster.wait_until("three requests", || exchange.requests("books") >= 3);
-    assert!(began.elapsed() > Duration::from_secs(6), "the pauses are shorter than 2 s and 4 s");
+    let began = Instant::now();
+    cluster.wait_until("a request", || exchange.requests("books") > 0);
+    sleep_for(Duration::from_secs(8));
+    // The pauses last 2 s, 4 s and so on. Before each, the requests of both symbols can be on their way.
+    let requests = exchange.requests("books");
+    let pauses_max = (began.elapsed().as_secs() + 3).ilog2();
+    assert!(requests <= u64::from(2 * pauses_max), "{requests} requests in {:?}", began.elapsed());
     cluster.wait_until("a problem", || {
         let status = exchange.status(cluster);
         status.contains("requests are paused until") && status.contains("403")

@@ -56,7 +56,7 @@ const CALLS: &[&str] = &[
 ];
 /// Verbs of the access service, which only a real node implements. Tested in `node/tests/api/access.rs`.
 const ABOUT_ACCESS: &[&str] = &["token create", "token ls", "token revoke", "whoami"];
-const LOCAL_COMMANDS: &[&str] = &["context", "completion", "man", "version", "help"];
+const LOCAL_COMMANDS: &[&str] = &["context", "completion", "man", "recipe", "version", "help"];
 
 /// Returns the verbs in `docs/wsctl.md`, which another test compares with the command tree.
 fn documented() -> BTreeSet<String> {
