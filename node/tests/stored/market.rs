@@ -38,8 +38,11 @@ pub(crate) fn a_market_keeps_its_connectors_and_its_gaps(release: &str) {
     let _node = Process::start("n1", dir.path(), command.env("TWINFEED_KAFKA__BOOTSTRAP", broker.bootstrap())).unwrap();
     let endpoint = admin_address(&dir, "n1");
     let admin = Admin::new(vec![endpoint.clone()]).unwrap();
+    // The release stored the placeholders of the archive's URL, but listed them as if they were secrets.
+    let listed = read(&dir, "connectors.json")
+        .replace("from=[hidden]&to=[hidden]&page=[hidden]", "from={from_ms}&to={to_ms}&page={page}");
     let [listed, coverage] =
-        ["connectors.json", "coverage.json"].map(|file| serde_json::from_str::<Value>(&read(&dir, file)).unwrap());
+        [listed, read(&dir, "coverage.json")].map(|text| serde_json::from_str::<Value>(&text).unwrap());
 
     for (position, name, exit_code) in [(0, "market-1", 0), (1, "market-2", 1)] {
         let connector = wait_for(name, DEADLINE, || admin.connector(name).ok()).unwrap();
