@@ -90,8 +90,11 @@ impl DbError {
 
     /// The error for a MySQL user whose authentication plugin the driver lacks.
     pub(super) fn unsupported_login() -> Self {
-        let text =
-            "the user's authentication plugin is not supported; use mysql_native_password or caching_sha2_password";
+        // For an unknown user, MySQL asks for a plugin that it picks at random.
+        let text = format!(
+            "the user is unknown, or its authentication plugin is not supported (use mysql_native_password or \
+             caching_sha2_password){LOGIN}"
+        );
         Self::new(ErrorKind::Blocked, text)
     }
 

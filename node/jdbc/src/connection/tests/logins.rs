@@ -119,6 +119,6 @@ async fn an_unsupported_authentication_plugin_blocks_the_task() {
     let settings = read(&[("connection.url", &format!("jdbc:mariadb://{address}?user=u&password=hunter2"))]).unwrap();
     for plugin in ["client_ed25519", "mysql_clear_password"] {
         let (result, ()) = tokio::join!(settings.connect(&context, Access::Read), demand_plugin(&listener, plugin));
-        assert_blocked(result, "plugin is not supported");
+        assert_blocked(result, "the user is unknown, or its authentication plugin is not supported");
     }
 }
