@@ -28,10 +28,14 @@ const POLL: Duration = Duration::from_millis(10);
 pub fn run(records: u64) -> Result<()> {
     println!("{}", Machine::inspect()?);
     let rig = BenchCluster::start(TlsScope::None)?;
-    for records in [records, 10 * records] {
-        let name = format!("export-{records}");
+    let mut records = records;
+    for name in ["export-small", "export-large"] {
+        let name = format!("{name}-{}", std::process::id());
         let end = record(&rig, &name, records)?;
-        println!("\n{}", measure(&rig, &name, &end)?);
+        let (rows, table) = measure(&rig, &name, &end)?;
+        println!("\n{table}");
+        // The venue goes on for a moment after the wanted number.
+        records = 10 * rows;
     }
     Ok(())
 }
@@ -69,7 +73,8 @@ fn export_command(rig: &BenchCluster, name: &str, end: &str, format: &str) -> Re
     ))
 }
 
-fn measure(rig: &BenchCluster, name: &str, end: &str) -> Result<Table> {
+/// Returns the number of rows, and the figures.
+fn measure(rig: &BenchCluster, name: &str, end: &str) -> Result<(u64, Table)> {
     let directory = rig.cluster().dir();
     // By default it pauses for a second whenever its queue is full, and for half a second at the end.
     let unhindered = "-X queued.min.messages=10000000 -X queued.max.messages.kbytes=2000000 -X fetch.wait.max.ms=10";
@@ -87,7 +92,8 @@ fn measure(rig: &BenchCluster, name: &str, end: &str) -> Result<Table> {
     let bytes = |format: &str| anyhow::Ok(fs::metadata(directory.join(format!("out.{format}")))?.len() as f64);
     let manifest: Value = serde_json::from_slice(&fs::read(directory.join("out.parquet.manifest.json"))?)?;
     let columns = ["seconds", "share of kcat's rate", "peak memory, MB", "size over gzipped payloads"];
-    let mut table = Table::new(&format!("{} rows", manifest["rows"]["total"]), columns.map(str::to_owned));
+    let rows = manifest["rows"]["total"].as_u64().context("the manifest has no count")?;
+    let mut table = Table::new(&format!("{rows} rows"), columns.map(str::to_owned));
     for (index, (title, format, _)) in commands.iter().enumerate() {
         let cells = [
             cell(Figure::of(rounds.iter().map(|round| round[index].0))),
@@ -97,7 +103,7 @@ fn measure(rig: &BenchCluster, name: &str, end: &str) -> Result<Table> {
         ];
         table.row(title, cells);
     }
-    Ok(table)
+    Ok((rows, table))
 }
 
 /// Runs a shell command, which must succeed. Returns its seconds and its peak memory in megabytes.

@@ -18,6 +18,7 @@ mod manifest;
 mod order;
 mod output;
 mod period;
+mod pipe;
 mod progress;
 mod row;
 mod selection;

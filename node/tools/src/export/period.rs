@@ -25,7 +25,8 @@ use super::{
     gaps::{Continuity, FirstRecords},
     manifest::{self, Counts, CoveredPeriod, Manifest},
     order::Series,
-    output::{Destination, Output},
+    output::Destination,
+    pipe::{self, Pipe},
     progress::Progress,
     row::{Kind, Line, Row, Time},
     selection::{FirstSnapshots, Selection},
@@ -55,6 +56,22 @@ struct Start {
     snapshots: Vec<FirstSnapshots>,
 }
 
+/// A row on its way to the spool.
+struct ReadRow {
+    symbol: String,
+    /// Its stream's index, and its partition.
+    source: (usize, i32),
+    row: Row,
+}
+
+/// A row on its way to the file.
+struct OrderedRow<'a> {
+    symbol: String,
+    connector: &'a str,
+    is_after_gap: bool,
+    row: Row,
+}
+
 /// Returns whether the period is complete.
 pub(super) fn export(args: &Args, path: &Path, topics: &Topics) -> Result<bool> {
     let now_ms = wall_ms();
@@ -78,9 +95,18 @@ pub(super) fn export(args: &Args, path: &Path, topics: &Topics) -> Result<bool> 
     drop(progress);
 
     let mut problems = Vec::from_iter((to_ms > now_ms).then(|| "the period has not ended".to_owned()));
-    let count = export.read(start, &ends, &mut evidence, &mut spool, &mut problems)?;
+    let add = |ReadRow { symbol, source, row }| {
+        let number = (row.kind == Kind::Filled).then(|| streams[source.0].number(&row)).flatten();
+        spool.add(&symbol, source, &row, number).with_context(|| destination.failure())
+    };
+    let count = pipe::run(add, |rows| export.read(start, &ends, &mut evidence, rows, &mut problems))?;
     let mut output = destination.begin().with_context(|| destination.failure())?;
-    let (rows, symbols) = export.write(&mut spool, count, &evidence, &mut output)?;
+    let write = |OrderedRow { symbol, connector, is_after_gap, row }| {
+        output
+            .write(&Line { symbol: &symbol, connector, is_after_gap, row: &row })
+            .with_context(|| destination.failure())
+    };
+    let (rows, symbols) = pipe::run(write, |rows| export.write(&mut spool, count, &evidence, rows))?;
     // Its space is needed no longer.
     drop(spool);
     let (data, file) = destination.finish(output).with_context(|| destination.failure())?;
@@ -198,7 +224,7 @@ impl Export<'_> {
         start: Start,
         ends: &Offsets,
         evidence: &mut [Evidence],
-        spool: &mut Spool,
+        spool: &mut Pipe<ReadRow>,
         problems: &mut Vec<String>,
     ) -> Result<u64> {
         let Self { args, streams, period, .. } = self;
@@ -208,13 +234,12 @@ impl Export<'_> {
             parts.map(|((stream, it), first)| Selection::new(stream, &it.gaps, selected.clone(), first)).collect();
         let mut firsts: Vec<_> = streams.iter().map(|_| FirstRecords::default()).collect();
         let mut count = 0;
-        let mut add = |symbol: &str, (index, partition): (usize, i32), row: Row| {
+        let mut add = |symbol: &str, source: (usize, i32), row: Row| {
             if !args.wants(symbol) {
                 return Ok(());
             }
             count += 1;
-            let number = (row.kind == Kind::Filled).then(|| streams[index].number(&row)).flatten();
-            spool.add(symbol, (index, partition), &row, number).with_context(|| self.destination.failure())
+            spool.send(row.bytes().len(), ReadRow { symbol: symbol.to_owned(), source, row })
         };
         let mut progress = Progress::begin("Reading", distance(&start.offsets, ends), args.quiet);
         self.topics.read(&start.offsets, ends, |message| {
@@ -244,12 +269,12 @@ impl Export<'_> {
     }
 
     /// Writes one symbol after the other. If several streams have it, such as one for trades and one for books, time orders them.
-    fn write(
-        &self,
+    fn write<'a>(
+        &'a self,
         spool: &mut Spool,
         count: u64,
         evidence: &[Evidence],
-        output: &mut Output,
+        output: &mut Pipe<OrderedRow<'a>>,
     ) -> Result<(Counts, BTreeMap<String, manifest::Symbol>)> {
         let Self { args, streams, period, destination, .. } = self;
         let mut symbols: BTreeMap<String, (BTreeSet<usize>, manifest::Symbol)> = BTreeMap::new();
@@ -290,15 +315,10 @@ impl Export<'_> {
                 sources.iter_mut().min_by_key(|it| it.0.as_ref().map_or(u64::MAX, |row| row.at_ms))
                 && let Some(row) = std::mem::replace(next, series.next()?)
             {
-                let line = Line {
-                    symbol,
-                    connector: &stream.latest.connector,
-                    is_after_gap: continuity.take(&row),
-                    row: &row,
-                };
-                output.write(&line).with_context(|| destination.failure())?;
                 facts.rows.add(row.kind);
                 total.add(row.kind);
+                let (connector, is_after_gap) = (&stream.latest.connector, continuity.take(&row));
+                output.send(row.bytes().len(), OrderedRow { symbol: symbol.clone(), connector, is_after_gap, row })?;
                 progress.step();
                 self.topics.check_stop()?;
             }
