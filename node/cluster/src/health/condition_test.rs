@@ -231,6 +231,18 @@ fn unaligned(unmatched_ms: u64, comparison: Option<Comparison>) -> String {
 }
 
 #[test]
+fn no_field_is_blamed_while_the_feed_lags() {
+    let (_, message, _) = judged(|case| {
+        let owner = case.report(OWNER);
+        owner.lines.unmatched_ms = 9_000;
+        owner.tally.feed.lag_ms = Some(20_000);
+        owner.comparison =
+            Some(Arc::new(Comparison { differs: true, pointers: vec!["/id".to_owned()], ..Comparison::default() }));
+    });
+    assert!(message.contains("If one lags the other") && !message.contains("/id"), "{message}");
+}
+
+#[test]
 fn subscriptions_with_nothing_in_common_warn_of_loss_and_name_the_keys() {
     let differing = || Comparison { differs: true, pointers: vec!["/id".to_owned()], ..Comparison::default() };
     assert_eq!(

@@ -6,7 +6,14 @@ use twinfeed_model::{
     spec_keys::{DEDUP_SEQUENCE_FIELD, TIMESTAMP_FIELD},
 };
 
-use super::condition::Condition;
+use super::{condition::Condition, stream::StreamHealth};
+
+impl StreamHealth<'_> {
+    pub(super) fn notable_lag_ms(&self) -> Option<u64> {
+        let lags = [self.owner, self.standby].into_iter().flatten().filter_map(|report| report.tally.feed.lag_ms);
+        lags.max().filter(|ms| *ms >= LAG_SHOWN_MS_MIN)
+    }
+}
 
 impl Condition<'_> {
     fn reports(&self) -> impl Iterator<Item = &WriterReport> {
@@ -15,8 +22,7 @@ impl Condition<'_> {
 
     /// Returns the problems that need an operator while they last.
     pub(super) fn feed_problems(&self) -> Vec<String> {
-        let lag_ms = self.reports().filter_map(|report| report.tally.feed.lag_ms).max();
-        let lag = lag_ms.filter(|ms| *ms >= LAG_SHOWN_MS_MIN).map(|ms| BrokenClause::Lag { ms }.to_string());
+        let lag = self.stream.and_then(|stream| stream.notable_lag_ms()).map(|ms| BrokenClause::Lag { ms }.to_string());
         let numbers = self.reports().any(|report| report.tally.feed.lacks_numbers).then(|| {
             format!(
                 "no sequence number can be read, so missing messages are not reported; unless the feed is idle, check \

@@ -201,7 +201,7 @@ fn running_problem(snapshot: &ClusterSnapshot, stream: &StreamHealth<'_>, owner:
     }
     // During a rolling update the two subscriptions may differ on purpose.
     if !owner.is_older_than(stream.connector.revision)
-        && let Some(warning) = mismatch::warning(owner, &connector.name)
+        && let Some(warning) = mismatch::warning(owner, &connector.name, stream.notable_lag_ms().is_some())
     {
         return warning;
     }

@@ -18,13 +18,14 @@ const TOO_FAR_APART: &str = "If one lags the other by more than 8,192 messages, 
      cannot be aligned: use feed URLs with a similar delay";
 
 /// Returns the warning, or `None` if there is no sign of a mismatch.
-pub(super) fn warning(owner: &WriterReport, connector: &str) -> Option<String> {
+pub(super) fn warning(owner: &WriterReport, connector: &str, is_lagging: bool) -> Option<String> {
     let stats = &owner.lines;
     let comparison = owner.comparison.as_deref();
     let differs = comparison.map_or(stats.unmatched_ms >= UNMATCHED_MS_MIN, |comparison| comparison.differs);
     let (found, more) = if stats.unmatched_ms > 0 && differs {
         let pointers = comparison.map(|comparison| comparison.pointers.join(", ")).unwrap_or_default();
-        let (at, more) = if pointers.is_empty() {
+        // Subscriptions that are far apart have sampled different messages. Excluding those fields would merge distinct ones.
+        let (at, more) = if pointers.is_empty() || is_lagging {
             (String::new(), format!(". {TOO_FAR_APART}"))
         } else {
             (format!(" (they differ at {pointers})"), format!(" and add {pointers} to twinfeed.dedup.fields.exclude"))
