@@ -195,7 +195,8 @@ impl Fields {
     /// Returns the selected part of an object member.
     #[inline]
     pub(super) fn of_member<'a>(&self, part: SelectedPart<'a>, name: &[u8]) -> SelectedPart<'a> {
-        self.below(part, |named| *named.name == *name)
+        // Names are short, so a loop is faster than a call of memcmp.
+        self.below(part, |named| named.name.iter().eq(name))
     }
 
     /// Returns the selected part of an array element.

@@ -2,8 +2,10 @@
 //!
 //! Messages with the same channel and number get the same fingerprint. `fields` holds the paths and `digest` parses.
 
+use memchr::{memchr, memmem};
+
 use super::fields::{ExtractedFields, Fields};
-use super::pointer::PointerError;
+use super::pointer::{PointerError, pointer_names};
 use crate::{Fingerprint, FrameKind};
 
 /// Persisted in fingerprints.
@@ -26,6 +28,8 @@ pub struct SequenceFields {
     fields: Fields,
     /// Pointer to the number.
     number: String,
+    /// A name of that pointer in quotes, or nothing if each may be an index. A message without escapes has it if it has a number.
+    quoted_name: String,
     /// Pointers to the fields that identify the channel.
     by: Vec<String>,
     names_previous: bool,
@@ -55,8 +59,10 @@ impl SequenceFields {
             Predecessor::First(pointer) => (Some(pointer), false),
         };
         let fields = Fields::numbered(number, other, by)?;
+        let name = pointer_names(number)?.into_iter().rfind(|name| name.parse::<u64>().is_err());
         Ok(Self {
             fields,
+            quoted_name: name.map(|name| format!("\"{name}\"")).unwrap_or_default(),
             number: number.to_owned(),
             by: by.iter().map(ToString::to_string).collect(),
             names_previous,
@@ -66,6 +72,7 @@ impl SequenceFields {
 
     /// Returns the range that a message covers; `None` if it has no sequence number.
     pub fn range(&self, payload: &[u8]) -> Option<SequenceRange> {
+        memmem::find(payload, self.quoted_name.as_bytes()).or_else(|| memchr(b'\\', payload))?;
         let ExtractedFields { digest: channel, numbers: [number, other] } = self.fields.extract(payload)?;
         let to = number?;
         let from = match other {
@@ -191,5 +198,15 @@ mod tests {
         assert_eq!(new(Predecessor::Number("/a/n"), &[]), Some(PointerError::Overlap));
         assert_eq!(new(Predecessor::Number("a"), &[]), Some(PointerError::NoSlash));
         assert_eq!(new(Predecessor::First("/a/m"), &["/a/s", "/b"]), None);
+    }
+
+    #[test]
+    fn a_number_is_found_under_an_index_or_an_escaped_name() {
+        for (pointer, message) in
+            [("/1", "[0,7]"), ("/a/0", r#"{"a":[7]}"#), ("/t", r#"{"\u0074":7}"#), ("/a~1b", r#"{"a/b":7}"#)]
+        {
+            let numbered = SequenceFields::new(pointer, Predecessor::Nothing, &[]).unwrap();
+            assert_eq!(numbered.range(message.as_bytes()).map(|range| range.to), Some(7), "{message}");
+        }
     }
 }

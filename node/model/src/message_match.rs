@@ -2,8 +2,11 @@
 //! and rejections. The specification parses a match and `feed` evaluates it. Evaluation never fails, however malformed
 //! the message, and parses no deeper than a condition requires.
 
+mod members;
+
 use std::{borrow::Cow, fmt};
 
+use memchr::{memchr, memmem};
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use twinfeed_dedup::{PointerError, pointer_names};
@@ -124,13 +127,22 @@ impl Condition {
     fn holds(&self, message: &[u8]) -> bool {
         match self {
             Self::Anything => true,
-            Self::Contains(text) => contains(message, text.as_bytes()),
+            Self::Contains(text) => contains(message, text),
             Self::Equals(text) => message.trim_ascii() == text.as_bytes(),
             Self::Begins(bytes) => message.starts_with(bytes),
-            Self::Has(pointer) => pointer.find(message).is_some(),
-            Self::Is(pointer, expected) => pointer.text(message).is_some_and(|text| text == expected.as_str()),
+            Self::Has(pointer) => may_have(message, pointer, "") && pointer.find(message).is_some(),
+            Self::Is(pointer, expected) => {
+                may_have(message, pointer, expected)
+                    && pointer.text(message).is_some_and(|text| text == expected.as_str())
+            }
         }
     }
+}
+
+/// Rules most messages out without parsing them: unless it has escapes, a message with a field contains its names and its value.
+fn may_have(message: &[u8], pointer: &Pointer, value: &str) -> bool {
+    let mut names = pointer.0.iter().filter(|name| name.parse::<usize>().is_err());
+    contains(message, value) && names.all(|name| contains(message, name)) || memchr(b'\\', message).is_some()
 }
 
 /// Returns the end of an unquoted condition.
@@ -147,12 +159,8 @@ fn quoted(text: &str) -> Result<Option<(&str, &str)>, String> {
     }
 }
 
-fn contains(message: &[u8], text: &[u8]) -> bool {
-    match (std::str::from_utf8(message), std::str::from_utf8(text)) {
-        // The standard library has a linear-time search for strings, but none for bytes.
-        (Ok(message), Ok(text)) => message.contains(text),
-        _ => message.windows(text.len()).any(|window| window == text),
-    }
+fn contains(message: &[u8], text: &str) -> bool {
+    memmem::find(message, text.as_bytes()).is_some()
 }
 
 impl Pointer {
@@ -170,8 +178,12 @@ impl Pointer {
     /// Returns the raw JSON that the pointer selects in `message`, or None if it is absent or the JSON is invalid. Data
     /// after the JSON is ignored, since some protocols end a message with a separator.
     pub fn find<'a>(&self, message: &'a [u8]) -> Option<&'a str> {
-        let mut found = std::str::from_utf8(message).ok()?;
-        for token in &self.0 {
+        let (mut found, tokens) = match self.0.split_first().map(|(first, rest)| (members::find(message, first), rest))
+        {
+            Some((Ok(member), rest)) => (member?, rest),
+            _ => (str::from_utf8(message).ok()?, self.0.as_slice()),
+        };
+        for token in tokens {
             let mut json = serde_json::Deserializer::from_str(found);
             let member = match found.trim_ascii_start().as_bytes().first()? {
                 b'{' => json.deserialize_map(Member(token)),
@@ -186,8 +198,12 @@ impl Pointer {
     /// Like `find`, but returns a JSON string unquoted and unescaped.
     pub fn text<'a>(&self, message: &'a [u8]) -> Option<Cow<'a, str>> {
         let found = self.find(message)?;
-        let text = if found.starts_with('"') { serde_json::from_str::<String>(found).ok() } else { None };
-        Some(text.map_or(Cow::Borrowed(found), Cow::Owned))
+        Some(match found.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+            Some(escaped) if escaped.contains('\\') => {
+                serde_json::from_str(found).map_or(Cow::Borrowed(found), Cow::Owned)
+            }
+            plain => Cow::Borrowed(plain.unwrap_or(found)),
+        })
     }
 
     /// Returns the pointer with each of its names replaced.

@@ -120,3 +120,30 @@ fn the_examples_of_the_documentation_match_what_feeds_send() {
         assert!(!matches(feed, 2, data) && !matches(feed, 3, data), "{feed}");
     }
 }
+
+#[test]
+fn a_lookup_agrees_with_a_full_parse_whichever_message_was_read_before() {
+    let messages = [
+        r#"{"a":"x","b":[1,"y"]}"#,
+        r#"{"b":"x","a":[1,"y"]}"#,
+        r#"{"a":"x","a":"y","":"é"}"#,
+        r#"{"b":"x","\u0061":"\u0079"}"#,
+        r#"{"a":"y","b":"#,
+        r#" { "a" : { "b" : "x" } }"#,
+        r#"["x","y"]"#,
+        "{}",
+    ];
+    for (before, message) in messages.iter().flat_map(|before| messages.map(|message| (before, message))) {
+        let parsed: serde_json::Value = serde_json::from_str(message).unwrap_or_default();
+        for path in ["/a", "/b", "/a/1", "/a/b", "/1", "/"] {
+            let pointer = Pointer::parse(path).expect("a pointer");
+            let holds = |text: &str| MessageMatch::parse(text).expect("a match").is(message.as_bytes());
+            let expected = parsed.pointer(path);
+            pointer.find(before.as_bytes());
+            let found = pointer.find(message.as_bytes()).map(|raw| serde_json::from_str(raw).expect("JSON"));
+            assert_eq!(found.as_ref(), expected, "{path} in {message} after {before}");
+            assert_eq!(holds(path), expected.is_some(), "{path} in {message}");
+            assert_eq!(holds(&format!("{path}=y")), expected.is_some_and(|it| it == "y"), "{path}=y in {message}");
+        }
+    }
+}
