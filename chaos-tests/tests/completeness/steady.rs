@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use twinfeed_chaos::{
     harness::sleep_for,
-    testing::{ScriptedServer, TestCluster},
+    testing::{REBALANCING, ScriptedServer, TestCluster},
 };
 
 use crate::completeness::{
@@ -16,7 +16,7 @@ use crate::completeness::{
 
 /// The variable that sets the length of the run, and its default.
 const SECONDS_VARIABLE: &str = "TWINFEED_STEADY_SECONDS";
-const SECONDS: u64 = 120;
+const SECONDS: u64 = 600;
 
 /// Events that are wrong from the creation of a stream on.
 const ALARMS: &[&str] = &[
@@ -30,6 +30,7 @@ const ALARMS: &[&str] = &[
     "subscription.lost",
     "owner.replaced",
     "fenced",
+    "writer.merged",
 ];
 /// Events that are wrong once a stream is redundant.
 const CHANGES: &[&str] = &["at_risk", "takeover.started", "relay.broken"];
@@ -81,7 +82,7 @@ pub(crate) fn mixed_streams_without_a_fault() -> Result<()> {
         Ok(text) => text.parse().with_context(|| format!("{SECONDS_VARIABLE} is not a number"))?,
         Err(_) => SECONDS,
     };
-    let cluster = TestCluster::start(3);
+    let cluster = TestCluster::start_with(3, &[REBALANCING]);
     let streams = create_on_running_feeds(&cluster)?;
     let mut problems = Vec::new();
     let mut redundant = Vec::new();

@@ -3,24 +3,23 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use twinfeed_cluster::control::{RoleSpec, State, WriterMerge};
+use twinfeed_cluster::control::{RoleSpec, SLOW_WRITER_CONNECTORS_MAX, State, WriterMerge};
 use twinfeed_model::{ids::WriterId, report::WriterReport};
 
 /// Load is measured in messages a second. This many bytes count as one more message.
 const BYTES_PER_MESSAGE: u64 = 1_000;
 /// Two writers below this load may merge. Most of such a writer's cost is its transactions.
 const SLOW_LOAD: u64 = 5_000;
-/// A third of what one writer can carry. Above it, a stream that is not slow gets its own writer.
+/// A third of what one writer can carry. Above it, its busiest stream gets its own writer.
 const FAST_LOAD: u64 = 50_000;
+/// A slower stream is not worth a writer. Among those that were placed together for being slow, a fast writer has one like this.
+const SEPARATED_LOAD_MIN: u64 = FAST_LOAD / SLOW_WRITER_CONNECTORS_MAX as u64;
 /// How long a writer must have been slow and unchanged. It exceeds the time in which a stream that has left may still
 /// be written.
 const SLOW_MS_MIN: u64 = 10_000;
 const FAST_MS_MIN: u64 = 3_000;
 /// Merging leaves this many writers for each node, so that the work of a lost node can be split between two others.
 const WRITERS_PER_NODE_MIN: usize = 2;
-/// Limit of a merged writer. A larger one saves little more, and its periodic checks crowd out its messages when the node is
-/// short of CPU.
-const STREAMS_MAX: usize = 32;
 
 /// A writer that this node owns, with the reports of its streams by connector.
 pub(super) struct OwnedWriter<'a> {
@@ -80,7 +79,7 @@ impl Observation {
             FAST_LOAD.. => Activity::Fast,
             _ => Activity::Other,
         };
-        let busiest = loads().max().filter(|(load, _)| *load >= SLOW_LOAD).map(|(_, name)| name.clone());
+        let busiest = loads().max().filter(|(load, _)| *load >= SEPARATED_LOAD_MIN).map(|(_, name)| name.clone());
         let since_ms = if activity == before.activity { before.since_ms } else { before.at_ms };
         Self { busiest, activity, since_ms, ..first }
     }
@@ -111,13 +110,12 @@ impl Regrouping {
 
     /// Returns the merge that leaves the smallest writer, so that the writers stay about equal.
     fn merge(&self, state: &State) -> Option<WriterMerge> {
-        let shared = state.writers().values().filter(|writer| writer.shared).count();
-        if self.0.len() <= WRITERS_PER_NODE_MIN || shared <= WRITERS_PER_NODE_MIN * state.nodes().len() {
+        if self.0.len() <= WRITERS_PER_NODE_MIN {
             return None;
         }
         let slow =
             self.0.iter().filter(|(_, it)| it.has_been(Activity::Slow, SLOW_MS_MIN) && is_current(state, &it.spec));
-        let slow: Vec<&WriterId> = slow.map(|(id, _)| id).collect();
+        let slow: Vec<&WriterId> = slow.map(|(id, _)| id).filter(|id| state.has_spare_writers_like(id)).collect();
         let pairs =
             slow.iter().enumerate().flat_map(|(at, first)| slow[..at].iter().map(move |second| [*first, *second]));
         let merges = pairs.filter_map(|pair| Some((merged_size(state, pair)?, state.merge_of(pair[0], pair[1])?)));
@@ -133,7 +131,7 @@ fn is_current(state: &State, spec: &RoleSpec) -> bool {
 /// Returns the number of connectors of both writers, unless one writer would be too small for them.
 fn merged_size(state: &State, pair: [&WriterId; 2]) -> Option<usize> {
     let size = pair.into_iter().filter_map(|id| state.writers().get(id)).map(|writer| writer.connectors.len()).sum();
-    (size <= STREAMS_MAX).then_some(size)
+    (size <= SLOW_WRITER_CONNECTORS_MAX).then_some(size)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use twinfeed_model::{
 use super::*;
 
 /// Returns a cluster of one node, which owns the eight writers of these connectors. Each connector has its own topic.
+/// The cluster has version 3, in which slow connectors do not start together.
 fn cluster(connectors: usize) -> State {
     let mut state = State::default();
     let mut log_index = 0;
@@ -19,7 +20,15 @@ fn cluster(connectors: usize) -> State {
         log_index += 1;
         state.apply(log_index, &Proposal { request_id: String::new(), asked: 0, proposed_at_ms: 1, command });
     };
-    apply(&mut state, Command::bootstrap(ClusterId("id".to_owned()), "x".to_owned(), Epoch(0)));
+    apply(
+        &mut state,
+        Command::InitCluster {
+            id: ClusterId("id".to_owned()),
+            name: "x".to_owned(),
+            version: 3,
+            epoch_floor: Epoch(0),
+        },
+    );
     apply(&mut state, Command::PutNode { node: NodeRecord { id: 1, name: "n1".to_owned(), ..NodeRecord::default() } });
     for name in (0..connectors).map(|number| format!("c{number}")) {
         let config = Config::from([("kafka.topic".to_owned(), name.clone())]);
@@ -62,13 +71,13 @@ fn the_smallest_slow_writers_merge_after_ten_seconds() {
 
 #[test]
 fn a_burst_restarts_the_wait() {
-    let step = first_step(&cluster(3), |_, second| received(if second < 7 { 0 } else { 9_000 }, 0));
+    let step = first_step(&cluster(7), |_, second| received(if second < 7 { 0 } else { 9_000 }, 0));
     assert!(matches!(step, Some((17, Step::Merge(_)))), "{step:?}");
 }
 
 #[test]
 fn writers_stay_apart_if_they_are_few_busy_large_spilling_aligning_or_not_writing() {
-    assert_eq!(first_step(&cluster(2), |_, _| received(0, 0)), None);
+    assert_eq!(first_step(&cluster(6), |_, _| received(0, 0)), None);
     assert_eq!(first_step(&cluster(8), |_, second| received(6_000 * second, 0)), None);
     assert_eq!(first_step(&cluster(8), |_, second| received(10 * second, 6_000_000 * second)), None, "large messages");
     assert_eq!(first_step(&cluster(8 * 17), |_, _| received(0, 0)), None, "34 connectors");
@@ -84,4 +93,10 @@ fn a_fast_stream_leaves_a_writer_only_if_it_shares_it() {
     let report = |name: &str, second| received(if name == "c8" || name == "c1" { 60_000 * second } else { 0 }, 0);
     assert_eq!(first_step(&cluster(9), report), Some((3, Step::Separate("c8".to_owned()))));
     assert!(matches!(first_step(&cluster(8), report), Some((10, Step::Merge(_)))));
+}
+
+#[test]
+fn a_writer_that_is_fast_with_many_moderate_streams_gives_one_up() {
+    let step = first_step(&cluster(8 * 32), |_, second| received(2_000 * second, 0));
+    assert!(matches!(step, Some((3, Step::Separate(_)))), "{step:?}");
 }

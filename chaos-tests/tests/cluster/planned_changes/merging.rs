@@ -18,7 +18,12 @@ fn slow_writers_merge_on_the_same_connections_and_epochs_and_survive_a_kill_afte
     let topics: Vec<String> = (0..OTHERS).map(|n| format!("{}-{n}", rig.topic)).collect();
     for topic in &topics {
         let url = rig.server.url("primary");
-        let config = [("websocket.url", url.as_str()), ("websocket.subscription.message", "a"), ("kafka.topic", topic)];
+        let config = [
+            ("websocket.url", url.as_str()),
+            ("websocket.subscription.message", "a"),
+            ("kafka.topic", topic),
+            ("twinfeed.writer", "own"),
+        ];
         rig.cluster.admin.create(topic, &config.map(|(key, value)| (key, value.to_owned()))).unwrap();
     }
     let redundant_epochs = |rig: &PlannedChangeFixture| -> BTreeMap<String, u64> {
@@ -39,11 +44,15 @@ fn slow_writers_merge_on_the_same_connections_and_epochs_and_survive_a_kill_afte
         rig.cluster.wait_status(name, "a first commit", |status| status.records_committed > 0);
     }
     let before = redundant_epochs(&rig);
-    let [opened, earlier_merges] = ["subscription.opened", "writer.merged"].map(|kind| events(&rig, kind).len());
+    let opened = events(&rig, "subscription.opened").len();
 
-    let merged = rig.cluster.wait("three merges", || {
-        Some(events(&rig, "writer.merged").split_off(earlier_merges)).filter(|events| events.len() >= 3)
-    });
+    for topic in &topics {
+        let (code, printed) =
+            rig.cluster.wsctl("n1", None, &format!("connector unset {topic} twinfeed.writer")).unwrap();
+        assert_eq!(code, 0, "{printed}");
+    }
+    let merged =
+        rig.cluster.wait("three merges", || Some(events(&rig, "writer.merged")).filter(|events| events.len() >= 3));
     assert_eq!(redundant_epochs(&rig), before);
     assert_eq!(events(&rig, "subscription.opened").len(), opened);
 

@@ -14,9 +14,14 @@ pub(super) const REQUEST_ID_BYTES_MAX: usize = 128;
 pub(super) const NODES_MAX: usize = 64;
 /// Maximum number of connectors.
 pub(super) const CONNECTORS_MAX: usize = 10_000;
-/// Shared writers per node. Each costs a producer, its threads and its transactions, and its streams move together.
-/// Below this number a new connector gets a new writer, unless its topic already has one for each node.
+/// Maximum number of shared writers per node. Each costs a producer, its threads and its transactions, and its streams move together.
 pub(super) const SHARED_WRITERS_PER_NODE: usize = 8;
+/// Writers per node for slow connectors of one kind, so that the work of a lost node can be split between two others.
+pub(super) const SLOW_WRITERS_PER_NODE: usize = 2;
+/// The size to which those writers are filled or merged. A larger one saves little more, and its periodic checks crowd out its
+/// messages when the node is short of CPU.
+#[doc(hidden)]
+pub const SLOW_WRITER_CONNECTORS_MAX: usize = 32;
 /// A topic in a smaller cluster gets as many writers as in a cluster of this many nodes, since the cluster may grow.
 pub(super) const WRITERS_FOR_TOPIC_MIN: usize = 3;
 /// A topic gets another writer, if the pool is not full, once each of its writers has this many connectors.

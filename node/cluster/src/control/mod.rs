@@ -19,7 +19,7 @@ mod upgrade;
 
 pub use crate::deprecated::control::*;
 pub use balance::even_out;
-pub use limits::{CONFIG_BYTES_MAX, NAME_BYTES_MAX};
+pub use limits::{CONFIG_BYTES_MAX, NAME_BYTES_MAX, SLOW_WRITER_CONNECTORS_MAX};
 pub use placement::solve;
 pub use placement_model::{Liveness, NodeFacts, Placement, WriterFacts};
 pub use reconcile::{RoleChange, RoleSpec, StreamSpec, diff, role};
