@@ -118,6 +118,11 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
         "twinfeed.split.delimiter",
     ),
     (
+        "twinfeed.websocket.read.interval.ms",
+        "websocket/tests/feed/moderation.rs::a_read_interval_makes_reads_rare",
+        "twinfeed.websocket.read.interval.ms",
+    ),
+    (
         "twinfeed.websocket.close.fatal.codes",
         "websocket/tests/feed/conversation.rs::a_fatal_close_code_ends_the_session_and_another_code_does_not",
         "twinfeed.websocket.close.fatal.codes",

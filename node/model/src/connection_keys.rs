@@ -7,6 +7,7 @@ pub const SPLIT_DELIMITER: &str = "twinfeed.split.delimiter";
 pub const FATAL_CLOSE_CODES: &str = "twinfeed.websocket.close.fatal.codes";
 pub const RENEW_OVERLAP: &str = "twinfeed.websocket.renew.overlap";
 pub const CURSOR_OVERRIDE: &str = "twinfeed.cursor.override";
+pub(crate) const READ_INTERVAL_MS: &str = "twinfeed.websocket.read.interval.ms";
 
 /// The definitions of these keys.
 pub(super) const CONNECTION_TABLE: &[Key] = &[
@@ -39,6 +40,13 @@ pub(super) const CONNECTION_TABLE: &[Key] = &[
          close and reconnect in turn, for accounts that allow only two connections. That also happens if the server refuses the new one.",
     )
     .or("true")
+    .low(),
+    Key::new(
+        READ_INTERVAL_MS,
+        KeyKind::Number { min: 2, max: 50 },
+        "Time between two reads of a busy connection in milliseconds. A higher value saves CPU time, and a record's receive time is late \
+         by up to that much. If unset: 2 ms.",
+    )
     .low(),
     Key::new(
         CURSOR_OVERRIDE,

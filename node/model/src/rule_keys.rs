@@ -51,8 +51,8 @@ pub(super) const RULE_TABLE: &[Key] = &[
     Key::new(
         CURSOR_INITIAL,
         KeyKind::Text,
-        "Cursor to start from while the topic has no record. If unset, the feed is read from now on. \
-         If unset, the parameter is omitted, and ${cursor:value} is empty, or null in JSON.",
+        "Cursor to start from while the topic has no record. If unset, the feed is read from now on: \
+         the parameter is omitted, and ${cursor:value} is empty, or null in JSON.",
     )
     .low(),
     Key::new(

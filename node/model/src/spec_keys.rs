@@ -251,9 +251,9 @@ pub(super) const TWINFEED_TABLE: &[Key] = &[
     Key::new(
         COMMIT_INTERVAL_MS,
         KeyKind::Number { min: 2, max: 1000 },
-        "Time between Kafka transactions in milliseconds. Lower values reduce consumer latency, higher values reduce broker load. Connectors \
-         that share a producer use the lowest of their values. If unset: 2 ms, more when many share a producer, and up to 1 s while brokers \
-         are busy. After a full transaction (10,000 records or 16 MiB) the next starts at once.",
+        "Time between Kafka transactions in milliseconds. Lower values reduce consumer latency, higher values save CPU time and broker load. \
+         Connectors that share a producer use the lowest of their values. If unset: 2 ms, more when many share a producer, and up to 1 s \
+         while brokers are busy. After a full transaction (10,000 records or 16 MiB) the next starts at once.",
     )
     .long(),
     Key::new(

@@ -138,7 +138,7 @@ impl WriterActor {
             cancel,
             relay: None,
             second_standby: None,
-            pace: Pace::of(role, 0, false),
+            pace: Pace::of(role, 0, false, false),
             relay_send_at: None,
             early_offer: None,
             warm_up: WarmUp::default(),

@@ -13,7 +13,7 @@ use twinfeed_kafka::{
     kafka::{self, Batch, Conversion, SequenceCoverage, Target},
     records::marks::RecordMarks,
 };
-use twinfeed_model::{ids::StreamId, report::WriterReport};
+use twinfeed_model::{ids::StreamId, report::WriterReport, spec::LONG_COMMIT_INTERVAL_MS};
 use twinfeed_writer::{AssignedRole, ConnectionSlot, LookupPlan, Remedy, TopicLookups, Writer, record::OutRecord};
 
 use super::{
@@ -27,6 +27,7 @@ use super::{
 
 /// An idle stream is checked only once in this many ticks, as its report changes slowly. The same applies to every
 /// stream above [`STREAMS_CHECKED_EVERY_TICK_MAX`] streams: a check costs as much as about ten messages, and each stream has few.
+/// It also applies if the writer commits rarely.
 const IDLE_CHECK_TICKS: u32 = 4;
 const STREAMS_CHECKED_EVERY_TICK_MAX: usize = 8;
 /// With that many streams, a report in which only counters have changed is published once in this many ticks. Every
@@ -342,7 +343,15 @@ impl StreamTable {
             let messages = &member.options.feed.spec.rules.messages;
             messages.is_distributed || messages.keeps_answered
         });
-        Pace::of(self.role, self.streams.len(), is_interactive)
+        Pace::of(self.role, self.streams.len(), self.commits_rarely(), is_interactive)
+    }
+
+    fn commits_rarely(&self) -> bool {
+        self.definitions().all(|it| it.settings.commit_interval_us >= Some(LONG_COMMIT_INTERVAL_MS * 1_000))
+    }
+
+    fn checks_every_tick(&self) -> bool {
+        self.streams.len() <= STREAMS_CHECKED_EVERY_TICK_MAX && !self.commits_rarely()
     }
 
     pub(super) fn touched(&mut self, id: StreamId) {
@@ -355,10 +364,11 @@ impl StreamTable {
     pub(super) fn due(&mut self) -> Vec<StreamId> {
         self.ticks = self.ticks.wrapping_add(1);
         let ticks = self.ticks;
-        let are_few = self.streams.len() <= STREAMS_CHECKED_EVERY_TICK_MAX;
+        let checks_every_tick = self.checks_every_tick();
         let is_due = |(position, (id, member)): (u32, (&StreamId, &mut Box<StreamEntry>))| {
             let is_touched = std::mem::take(&mut member.is_touched);
-            (is_touched && are_few || position.wrapping_add(ticks).is_multiple_of(IDLE_CHECK_TICKS)).then_some(*id)
+            (is_touched && checks_every_tick || position.wrapping_add(ticks).is_multiple_of(IDLE_CHECK_TICKS))
+                .then_some(*id)
         };
         (0..).zip(self.streams.iter_mut()).filter_map(is_due).collect()
     }

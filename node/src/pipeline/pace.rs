@@ -27,8 +27,9 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) fn of(role: AssignedRole, streams: usize, is_interactive: bool) -> Self {
-        let relay_period = RELAY_PERIODS.iter().find(|(streams_min, _)| streams >= *streams_min);
+    /// A writer that commits rarely has the longest periods, however few its streams are.
+    pub(super) fn of(role: AssignedRole, streams: usize, commits_rarely: bool, is_interactive: bool) -> Self {
+        let relay_period = RELAY_PERIODS.iter().find(|(streams_min, _)| commits_rarely || streams >= *streams_min);
         match (relay_period.filter(|_| !is_interactive), role) {
             (None, _) => Self { read_period: READ_PERIOD, relay_period: INTERACTIVE_RELAY_PERIOD },
             (Some(&(_, relay_period)), AssignedRole::Standby { .. }) => {
@@ -59,14 +60,16 @@ mod tests {
 
     #[test]
     fn only_a_standby_whose_server_does_not_wait_for_it_reads_less_often() {
-        let read_ms = |role, streams, is_interactive| Pace::of(role, streams, is_interactive).read_period.as_millis();
+        let read_ms =
+            |role, streams, is_interactive| Pace::of(role, streams, false, is_interactive).read_period.as_millis();
         assert_eq!([1, 3, 500].map(|streams| read_ms(STANDBY, streams, false)), [25, 50, 50]);
         assert_eq!([read_ms(STANDBY, 1, true), read_ms(AssignedRole::Owner { epoch: Epoch(1) }, 500, false)], [2, 2]);
+        assert_eq!(Pace::of(STANDBY, 1, true, false), Pace::of(STANDBY, 500, false, false));
     }
 
     #[test]
     fn frames_are_relayed_in_the_period_in_which_they_were_read() {
-        let pace = Pace::of(STANDBY, 1, false);
+        let pace = Pace::of(STANDBY, 1, false, false);
         let read_at = next_multiple(pace.read_period, Instant::now() + GRACE);
         assert_eq!(pace.frames_at(read_at + Duration::from_millis(2)), read_at);
         assert_eq!(pace.frames_at(read_at + Duration::from_millis(4)), read_at + pace.relay_period);

@@ -23,6 +23,7 @@ pub(crate) fn apply(
     config.event_times = timestamp.cloned().map(time_reader);
     config.cursor = feed.spec.rules.cursor.clone().map(CursorSpec::into_reader);
     config.archive = archive_rules(feed, options, timestamp).map(Arc::new);
+    config.read_delay_ms = options.connection.read_interval_ms + options.connection.collect_ms;
     config.books = options.books.as_ref().map(BookSpec::rules);
     config.refresh = feed.spec.rules.refresh();
 }

@@ -171,6 +171,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
             }),
             order: twinfeed_writer::SequenceWaits { holdback_ms: spec.holdback_ms, lost_wait_ms: spec.lost_wait_ms },
             commit_interval_us: spec.commit_interval_ms.map(|ms| ms * 1_000),
+            read_delay_ms: 0,
             behind_ms_max: feed.behind_timeout_ms,
             age_ms_max: feed.keep_alive.age_ms_max,
             buffer_bytes_max: usize::try_from(spec.buffer_bytes_max).unwrap_or(usize::MAX),

@@ -147,6 +147,8 @@ impl<'a> Connection<'a> {
         protocol.has_calls = calls.as_ref().is_some_and(|calls| calls.follow_greeting());
         protocol.marking = Marking::new(spec, outlet.mark_origin.unwrap_or(now));
         intake.answers_after_commit = commits.is_some();
+        let rules = &context.options.connection;
+        let [read_interval, collect_period] = [rules.read_interval_ms, rules.collect_ms].map(Duration::from_millis);
         Self {
             socket,
             decoder,
@@ -163,7 +165,7 @@ impl<'a> Connection<'a> {
             bearer,
             protocol,
             inflow: ReadLimiter::new(spec.received_per_second_max, now),
-            moderation: Moderation::new(context.read_period.clone()),
+            moderation: Moderation::new(context.read_period.clone(), read_interval, collect_period),
             spec,
             context,
             subscription: rand::random(),
@@ -289,7 +291,7 @@ impl<'a> Connection<'a> {
         };
         self.calls = calls;
         self.commits = commits;
-        end
+        if self.forward_collected().await { end } else { Some(ConnectionEnd::Stopped) }
     }
 
     fn lost(&self, error: Error) -> ConnectionEnd {

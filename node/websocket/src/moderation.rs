@@ -4,6 +4,9 @@
 //! Between two reads the socket's low-water mark is raised. The kernel then reports it readable only once that much has
 //! arrived, the receive window is nearly full, or the connection has ended, so the server is never slowed down. Lowering
 //! the mark reports what has arrived (Linux 4.18 and later).
+//!
+//! If commits are rare, the frames of several reads are also collected, so that the writer wakes as rarely. Each keeps its
+//! receive time.
 
 use std::{
     os::fd::AsRawFd,
@@ -15,12 +18,17 @@ use std::{
 };
 
 use tokio::time::Instant;
+use twinfeed_model::frame::Frame;
 use twinfeed_runtime::clock::next_multiple;
+
+use crate::outlet::BATCH_FRAMES_MAX;
 
 /// The default period. Receive times are late by up to this.
 pub const READ_PERIOD: Duration = Duration::from_millis(2);
 /// Amount of data that is read before the period is over. With more, the kernel would resize the receive buffer.
 const LOW_WATER_BYTES: libc::c_int = 48 * 1024;
+/// Amount of collected data that the writer gets before the period is over.
+const COLLECTED_BYTES_MAX: usize = 128 * 1024;
 
 /// On an older kernel, the last message of a burst would wait for the next packet.
 static IS_SUPPORTED: LazyLock<bool> =
@@ -42,32 +50,69 @@ impl ReadPeriod {
 }
 
 /// The moderation of one connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Moderation {
     period: ReadPeriod,
+    /// The connector's own read interval.
+    period_min: Duration,
+    collect_period: Duration,
     read_at: Option<Instant>,
     /// Set while the low-water mark is raised.
     ends_at: Option<Instant>,
+    collected: Vec<Frame>,
+    collected_bytes: usize,
+    /// Set while `collected` has frames that may wait.
+    collect_until: Option<Instant>,
 }
 
 impl Moderation {
-    pub(super) fn new(period: ReadPeriod) -> Self {
-        Self { period, read_at: None, ends_at: None }
+    pub(super) fn new(period: ReadPeriod, period_min: Duration, collect_period: Duration) -> Self {
+        Self { period, period_min, collect_period, ..Self::default() }
+    }
+
+    fn period(&self) -> Duration {
+        self.period.get().max(self.period_min)
+    }
+
+    /// Takes the frames of a read. They wait only if the connection is busy, and is read more often than they would be passed on.
+    pub(super) fn collect(&mut self, mut frames: Vec<Frame>, now: Instant) {
+        let may_wait = self.ends_at.is_some() && self.period() < self.collect_period;
+        if may_wait {
+            self.collected_bytes += frames.iter().map(Frame::bytes).sum::<usize>();
+        }
+        if self.collected.is_empty() {
+            self.collected = frames;
+        } else {
+            self.collected.append(&mut frames);
+        }
+        let has_space = self.collected.len() < BATCH_FRAMES_MAX && self.collected_bytes < COLLECTED_BYTES_MAX;
+        let period_end = || next_multiple(self.collect_period, now.into_std()).into();
+        self.collect_until = (may_wait && has_space).then(|| self.collect_until.unwrap_or_else(period_end));
+    }
+
+    pub(super) fn is_collecting(&self) -> bool {
+        self.collect_until.is_some_and(|until| Instant::now() < until)
+    }
+
+    pub(super) fn take_collected(&mut self) -> Vec<Frame> {
+        self.collect_until = None;
+        self.collected_bytes = 0;
+        std::mem::take(&mut self.collected)
     }
 
     /// Records a read of messages. If it closely follows another, the next waits for the end of the period. A slow feed
     /// is therefore read at once, and an idle one needs no timer.
     pub(super) fn read(&mut self, socket: &(impl AsRawFd + ?Sized), now: Instant) {
-        let period = self.period.get();
+        let period = self.period();
         let is_steady = self.read_at.replace(now).is_some_and(|before| now - before <= period * 5 / 2);
         if is_steady && self.ends_at.is_none() && *IS_SUPPORTED && set_low_water(socket, LOW_WATER_BYTES) {
             self.ends_at = Some(next_multiple(period, now.into_std()).into());
         }
     }
 
-    /// Returns when [`Self::end`] must be called.
+    /// Returns when [`Self::end`] must be called. Collected frames may be due then.
     pub(super) fn ends_at(&self) -> Option<Instant> {
-        self.ends_at
+        self.ends_at.or(self.collect_until)
     }
 
     pub(super) fn end(&mut self, socket: &(impl AsRawFd + ?Sized)) {
@@ -106,7 +151,7 @@ mod tests {
     async fn moderated() -> (TcpStream, TcpStream, Moderation) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let mut moderation = Moderation::new(ReadPeriod::default());
+        let mut moderation = Moderation::default();
         let now = Instant::now();
         moderation.read(&client, now);
         moderation.read(&client, now + Duration::from_secs(1));

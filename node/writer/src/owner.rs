@@ -72,6 +72,8 @@ pub(crate) struct StreamOwner {
     pub(crate) differences: DifferenceSampler,
     standby: Option<StandbyPeer>,
     held_back: HoldBackQueue,
+    /// See [`StreamConfig::read_delay_ms`]. A payload is not requested while it may be among those frames.
+    read_delay_ms: u64,
     wanted: Option<PayloadRequest>,
     /// Set if messages have sequence numbers.
     pub(crate) order: Option<SequenceOrder>,
@@ -198,6 +200,7 @@ impl StreamOwner {
             differences: DifferenceSampler::default(),
             standby: None,
             held_back: HoldBackQueue::default(),
+            read_delay_ms: settings.read_delay_ms,
             wanted: None,
             order: SequenceOrder::of(&settings.identity, settings.order),
             arrived: VecDeque::new(),
@@ -221,6 +224,7 @@ impl StreamOwner {
     pub(crate) fn configure(&mut self, settings: &StreamConfig) {
         self.resubscription = self.resubscription.map(|_| Resubscription::OwnerReconnects);
         self.merge.configure(settings.merge.clone());
+        self.read_delay_ms = settings.read_delay_ms;
         self.recent_commits = (settings.feeds > 2).then(|| self.recent_commits.take().unwrap_or_default());
         if let Some(order) = &mut self.order {
             order.configure(settings);
@@ -311,7 +315,8 @@ impl StreamOwner {
             self.merge_item(item, now_ms);
         }
         let is_here = |fingerprint| self.order.as_ref().is_some_and(|order| order.holds(fingerprint));
-        let wanted = self.held_back.wants(self.merge.expects_own(), is_here, now_ms);
+        let read_through_ms = now_ms.saturating_sub(self.read_delay_ms);
+        let wanted = self.held_back.wants(self.merge.expects_own(), is_here, read_through_ms);
         self.wanted = wanted.or(self.wanted);
     }
 

@@ -38,6 +38,8 @@ use crate::{
 
 /// Time after which a continuous refusal by Kafka is a failure. librdkafka itself waits 3 s for a known topic.
 const REFUSED_MS_MAX: u64 = 3_000;
+/// Time for which the end of a relay session is not reported. The other node may have been the first to stop or move the stream.
+const RELAY_END_GRACE_MS: u64 = 1_000;
 
 #[derive(Debug)]
 pub(crate) struct StreamReporter {
@@ -56,6 +58,8 @@ pub(crate) struct StreamReporter {
     rate: Rate,
     stall: Stall,
     was_live: bool,
+    /// When a relay session ended, until that is reported.
+    relay_ended_ms: Option<u64>,
     /// Frames retained until the producer is ready. They are reported as unacked, and as retained in the next role.
     awaiting_producer: u64,
     /// When this node's subscription last delivered a frame, in any role.
@@ -127,6 +131,7 @@ impl StreamReporter {
             rate: Rate::default(),
             stall: Stall::default(),
             was_live: false,
+            relay_ended_ms: None,
             awaiting_producer: 0,
             last_frame_at_ms: None,
             refused_since_ms: None,
@@ -419,12 +424,24 @@ impl StreamReporter {
         self.event("standby.joined", "a standby is relaying its subscription".to_owned(), &[], now);
     }
 
-    /// Reports the end of an established relay session. Refusals by an owner that is still initialising are no event.
     pub(crate) fn relay_broken(&mut self, why: &str, now: Now) {
-        self.event("relay.broken", format!("the relay between owner and standby ended: {why}; reconnecting"), &[], now);
+        self.event("relay.broken", format!("the relay between owner and standby ended: {why}"), &[], now);
+    }
+
+    /// Notes the end of an established relay session. Refusals by an owner that is still initialising are no event.
+    pub(crate) fn relay_ended(&mut self, now: Now) {
+        self.relay_ended_ms.get_or_insert(now.ms());
+    }
+
+    /// Notes that the stream moves to another writer, which is why its relay session has ended.
+    pub(crate) fn changed_writer(&mut self) {
+        self.relay_ended_ms = None;
     }
 
     fn emit_summaries(&mut self, now: Now) {
+        if self.relay_ended_ms.take_if(|at_ms| *at_ms + RELAY_END_GRACE_MS <= now.ms()).is_some() {
+            self.relay_broken("the session was closed", now);
+        }
         self.emit_dropped(now);
         if let Some((records, from_ms, to_ms)) = self.oversize.due(now.ms()) {
             self.count_gap(now);

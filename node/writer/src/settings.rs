@@ -41,6 +41,8 @@ pub struct StreamConfig {
     /// Interval between flushes while there is something to write, in microseconds, if configured. A writer uses the
     /// shortest of its streams' intervals, or else adapts to what Kafka sustains.
     pub commit_interval_us: Option<u64>,
+    /// Time for which this node's frames are held back on purpose before the writer gets them, in milliseconds.
+    pub read_delay_ms: u64,
     /// Time for which a subscription may be behind the other before it reconnects, in milliseconds; 0: no limit.
     pub behind_ms_max: u64,
     /// Maximum age of a connection, in milliseconds; it then reconnects while the other carries the stream. 0: no limit.

@@ -569,7 +569,7 @@ impl WriterStream {
             StreamPhase::Initialising(_) | StreamPhase::Fenced => return,
         };
         if stood {
-            self.reporter.relay_broken("the session was closed", now);
+            self.reporter.relay_ended(now);
         }
     }
 

@@ -15,6 +15,10 @@ use crate::{
 const DELIMITER_BYTES_MAX: usize = 16;
 /// The codes that a close frame can have (RFC 6455, section 7.4.2).
 const CLOSE_CODES: RangeInclusive<u16> = 1_000..=4_999;
+/// From this commit interval on, frames are collected for [`COLLECT_MS`] (docs/adr/0042).
+#[doc(hidden)]
+pub const LONG_COMMIT_INTERVAL_MS: u64 = 100;
+const COLLECT_MS: u64 = 25;
 
 /// Further rules for a feed's connections. The default has none.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -29,6 +33,12 @@ pub struct ConnectionRules {
     /// A connection whose end was announced is closed before its successor is opened.
     pub closes_before_renewal: bool,
     pub cursor_override: Option<CursorOverride>,
+    /// The time between two reads of a busy connection; 0 for the shortest.
+    #[doc(hidden)]
+    pub read_interval_ms: u64,
+    /// The time for which frames that have been read may be collected before the writer gets them.
+    #[doc(hidden)]
+    pub collect_ms: u64,
 }
 
 /// A cursor that an operator has set. It expires by itself, because the next record has another cursor than `last`.
@@ -61,7 +71,15 @@ impl ConnectionRules {
 impl ConfigReader<'_> {
     pub(super) fn connection_rules(&mut self) -> ConnectionRules {
         self.needs(RENEW_MATCH, &[keys::RENEW_OVERLAP]);
+        // The connector's own reader reports an invalid value.
+        let commit_interval_ms = self.text(crate::spec_keys::COMMIT_INTERVAL_MS).and_then(|text| text.parse().ok());
         let rules = ConnectionRules {
+            read_interval_ms: if self.is_given(keys::READ_INTERVAL_MS) {
+                self.unsigned(keys::READ_INTERVAL_MS)
+            } else {
+                0
+            },
+            collect_ms: if commit_interval_ms >= Some(LONG_COMMIT_INTERVAL_MS) { COLLECT_MS } else { 0 },
             skips_rejected: self.skips_rejected(),
             delimiter: self.delimiter(),
             fatal_close_codes: self.fatal_close_codes(),

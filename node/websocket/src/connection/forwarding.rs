@@ -139,21 +139,36 @@ impl Connection<'_> {
             let later = self.intake.frames.split_off(position - forwarded);
             let earlier = mem::replace(&mut self.intake.frames, later);
             forwarded = position;
-            if !(self.forward_frames(earlier).await
+            self.collect(earlier);
+            if !(self.forward_collected().await
                 && self.forward_other(self.outlet.send_mark(self.subscription, mark)).await)
             {
                 return false;
             }
         }
-        if self.intake.frames.is_empty() {
-            return true;
+        if !self.intake.frames.is_empty() {
+            let space = Vec::with_capacity(self.intake.frames.len().min(BATCH_FRAMES_MAX));
+            let frames = mem::replace(&mut self.intake.frames, space);
+            self.collect(frames);
         }
-        let space = Vec::with_capacity(self.intake.frames.len().min(BATCH_FRAMES_MAX));
-        let frames = mem::replace(&mut self.intake.frames, space);
-        self.forward_frames(frames).await
+        self.moderation.is_collecting() || self.forward_collected().await
     }
 
-    async fn forward_frames(&mut self, frames: Vec<Frame>) -> bool {
+    fn collect(&mut self, frames: Vec<Frame>) {
+        if frames.is_empty() {
+            return;
+        }
+        let now = Instant::now();
+        // Not while subscribing: each subscription message may wait for the answer to the previous one.
+        if self.is_subscribed {
+            self.moderation.read(&**self.socket.get_ref().transport(), now);
+        }
+        self.moderation.collect(frames, now);
+    }
+
+    /// Returns false if the session must stop.
+    pub(super) async fn forward_collected(&mut self) -> bool {
+        let frames = self.moderation.take_collected();
         let Some(last) = frames.last() else { return true };
         let is_first = self.last_message_ms == 0;
         let received_at_ms = last.received_at_ns / 1_000_000;
@@ -168,10 +183,6 @@ impl Connection<'_> {
         // Take the time after the wait for space: no pong could be seen while the socket was not read.
         let now = Instant::now();
         self.protocol.extend_deadlines(now.duration_since(full_since));
-        // Not while subscribing: each subscription message may wait for the answer to the previous one.
-        if self.is_subscribed {
-            self.moderation.read(&**self.socket.get_ref().transport(), now);
-        }
         self.alive_at = now;
         self.idle_since = now;
         true

@@ -16,6 +16,7 @@ mod kit;
 mod limits;
 mod logins;
 mod messages;
+mod moderation;
 mod pages;
 mod pairs;
 mod rebinding;

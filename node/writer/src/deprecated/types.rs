@@ -372,6 +372,7 @@ impl From<StreamSettings> for StreamConfig {
             merge: settings.merge,
             order: SequenceWaits { holdback_ms, lost_wait_ms },
             commit_interval_us: settings.commit_interval_us,
+            read_delay_ms: 0,
             behind_ms_max: settings.behind_ms_max,
             age_ms_max: settings.age_ms_max,
             buffer_bytes_max: settings.buffer_bytes_max,

@@ -203,6 +203,7 @@ pub(super) mod tests {
             merge: Default::default(),
             order: Default::default(),
             commit_interval_us: None,
+            read_delay_ms: 0,
             behind_ms_max: 0,
             age_ms_max: 0,
             buffer_bytes_max: 1,

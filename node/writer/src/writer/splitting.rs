@@ -37,6 +37,7 @@ impl Writer {
         if let Some(mut stream) = self.take(id) {
             stream.release_holds(now);
             stream.relay_ended(now);
+            stream.reporter.changed_writer();
             if let WriterStage::Standby(epoch) | WriterStage::Initialising(epoch) | WriterStage::Owner(epoch) =
                 self.stage
             {

@@ -145,6 +145,7 @@ impl Plan {
             merge: MergeOptions { distinct: self.distinct, ..MergeOptions::default() },
             order: SequenceWaits { holdback_ms: 0, lost_wait_ms: 5_000 },
             commit_interval_us: Some(100_000),
+            read_delay_ms: 0,
             behind_ms_max: 5_000,
             age_ms_max: 0,
             buffer_bytes_max: self.buffer_bytes_max,

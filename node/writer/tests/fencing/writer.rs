@@ -612,6 +612,7 @@ fn settings(actor: Actor, stream: StreamNo, since: u64, setup: &WriterSetup) -> 
         },
         merge: setup.options.clone(),
         commit_interval_us: None,
+        read_delay_ms: 0,
         order: SequenceWaits::default(),
         behind_ms_max: 5_000,
         age_ms_max: 0,

@@ -162,6 +162,7 @@ impl Cluster {
             merge,
             order: SequenceWaits { holdback_ms: 0, lost_wait_ms: 5_000 },
             commit_interval_us: Some(20_000),
+            read_delay_ms: 0,
             behind_ms_max: 5_000,
             age_ms_max: 0,
             buffer_bytes_max: 1 << 28,

@@ -8,7 +8,8 @@ use twinfeed_dedup::{
     Distinct, FrameKind as Kind, MergeOptions, MessageIdentity, Predecessor, SequenceFields, ToStandby,
 };
 use twinfeed_writer::{
-    AssignedRole, BackfillRange, Epoch, Input, Now, OrderSettings, Output, RelayMessage, StreamSettings, Writer,
+    AssignedRole, BackfillRange, Epoch, Input, Now, OrderSettings, Output, RelayMessage, StreamConfig, StreamSettings,
+    Writer,
     event::Event,
     frame::{FeedEvent, Frame, FrameKind},
     relay::{OwnerMessage, StandbyMessage},
@@ -61,14 +62,14 @@ impl Fixture {
         Self::with(|settings| settings)
     }
 
-    fn with(change: impl Fn(StreamSettings) -> StreamSettings) -> Self {
+    fn with<S: Into<StreamConfig>>(change: impl Fn(StreamSettings) -> S) -> Self {
         let identity = MessageIdentity::Numbered(numbered().into());
         let order = OrderSettings { holdback_ms: HOLDBACK_MS, lost_wait_ms: LOST_WAIT_MS, backfills: true };
         let merge = MergeOptions { distinct: Distinct::Numbered, ..MergeOptions::default() };
         let buffer_bytes_max = 64 << 20;
         let settings =
             StreamSettings { identity: identity.clone(), merge, order, buffer_bytes_max, ..defaults::settings() };
-        let writer = Writer::new([change(settings)], 7);
+        let writer = Writer::with_streams([change(settings).into()], 7);
         let sent = Vec::new();
         let written = Vec::new();
         let events = Vec::new();
@@ -351,4 +352,22 @@ fn a_feed_whose_numbers_cannot_be_read_is_reported_once() {
         assert!(event.message.contains(expected) && event.attributes["pointer"] == "/data/u", "{event:?}");
         assert_eq!(fixture.written.len(), 6);
     }
+}
+
+#[test]
+fn a_payload_is_not_requested_while_the_owner_delays_its_own_reads() {
+    let written_after = |read_delay_ms, ms| {
+        let mut fixture = Fixture::with(|settings| StreamConfig { read_delay_ms, ..settings.into() });
+        let feed = feed();
+        for payload in &feed[..1_000] {
+            fixture.deliver_own(payload);
+            fixture.deliver_standby(payload);
+            fixture.passes(EVERY_MS);
+        }
+        assert!(fixture.aligned);
+        fixture.deliver_standby(&feed[1_000]);
+        fixture.passes(ms);
+        fixture.written.len()
+    };
+    assert_eq!([written_after(0, 150), written_after(150, 150), written_after(150, 300)], [1_001, 1_000, 1_001]);
 }

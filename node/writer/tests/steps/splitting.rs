@@ -84,3 +84,23 @@ fn a_held_stream_writes_no_trial_batch_until_it_is_released() {
     fixture.tick_for(100, || Ok(nothing()));
     assert_eq!(fixture.flush_streams(), [SECOND_STREAM]);
 }
+
+#[test]
+fn the_end_of_a_relay_session_is_reported_unless_the_stream_moves() {
+    let broken = |has_standby_closed: bool, moves: bool| {
+        let mut fixture = OwnerFixture::new();
+        defaults::standby_connected(2, 9).into_iter().for_each(|input| fixture.give(input));
+        while fixture.writer.next_message().is_some() {}
+        if has_standby_closed {
+            fixture.give(Input::RelayEnded);
+            fixture.tick();
+        }
+        if moves {
+            fixture.writer = fixture.writer.split_off(STREAM, Now { us: fixture.at_ms * 1_000, wall_ns: 1 });
+            fixture.give(Input::Assume(AssignedRole::Owner { epoch: Epoch(5) }));
+        }
+        fixture.tick_for(2_000, || Ok(nothing()));
+        fixture.events("relay.broken").len()
+    };
+    assert_eq!([broken(true, false), broken(false, true), broken(true, true)], [1, 0, 0]);
+}
