@@ -55,6 +55,15 @@ impl FromIterator<Self> for Threads {
     }
 }
 
+/// Returns how often the present threads of a process have gone to sleep, and so how often they have been woken.
+pub(super) fn wake_ups(pid: u32) -> Result<u64> {
+    let of_thread = |task: fs::DirEntry| {
+        let status = fs::read_to_string(task.path().join("status")).ok()?;
+        status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse::<u64>().ok())
+    };
+    Ok(fs::read_dir(format!("/proc/{pid}/task"))?.flatten().filter_map(of_thread).sum())
+}
+
 /// Returns the cumulative CPU time of the calling thread, in nanoseconds.
 pub(super) fn own_thread_ns() -> u64 {
     spent_ns(Path::new("/proc/thread-self")).unwrap_or(0)

@@ -20,7 +20,13 @@ pub(super) fn table(cluster: &mut BenchCluster) -> Result<Table> {
     for ms in INTERVALS_MS {
         let mut cells = Vec::new();
         for rate in [TYPICAL_RATE, BUSY_RATE] {
-            let load = Load { lines: 2, size_bytes: USUAL_BYTES, rate, seconds: CALM_SECONDS, interval_ms: Some(ms) };
+            let load = Load {
+                lines: 2,
+                size_bytes: USUAL_BYTES,
+                rate,
+                seconds: CALM_SECONDS,
+                keys: &[("twinfeed.commit.interval.ms", ms)],
+            };
             let kept = Some(cluster.run_load(&load)?).filter(|carried| carried.fell_behind.is_none());
             cells.extend([cell(kept.as_ref().and_then(latency)), cell(kept.and_then(|kept| kept.nodes_us))]);
         }

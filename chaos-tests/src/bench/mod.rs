@@ -5,6 +5,8 @@
 //! against bounds, because those would depend on the machine.
 
 mod baseline;
+mod broker;
+mod capture;
 mod cpu;
 pub mod databases;
 #[doc(hidden)]
@@ -15,6 +17,8 @@ mod figure;
 mod frames;
 mod intervals;
 mod machine;
+#[doc(hidden)]
+pub mod market;
 mod merging;
 mod page;
 pub mod paired;
@@ -23,6 +27,8 @@ mod report;
 mod rig;
 mod search;
 mod stamp;
+#[doc(hidden)]
+pub mod storage;
 mod table;
 mod tls;
 mod topics;
@@ -91,7 +97,7 @@ pub fn run_parts(parts: &[Part], rounds: usize) -> Result<()> {
         println!("{}", features::table()?);
     }
     if parts != [Part::Transforms] {
-        println!("{}", peers::table(parts, rounds)?);
+        println!("{}", peers::compare(parts, rounds)?.0);
     }
     Ok(())
 }
@@ -102,7 +108,7 @@ pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
     let began = Instant::now();
     let machine = Machine::inspect()?;
     eprintln!("{machine}");
-    let peers = peers::table(clap::ValueEnum::value_variants(), ROUNDS)?;
+    let (peers, chart) = peers::compare(clap::ValueEnum::value_variants(), ROUNDS)?;
     eprintln!("{peers}");
     let mut rig = BenchCluster::start(TlsScope::None)?;
 
@@ -119,7 +125,7 @@ pub fn run(sizes_bytes: &[usize], write: bool) -> Result<()> {
     let figures = format!("`just bench`, {machine}\n\n### Compared with peers\n\n{peers}{details}");
     println!("\n{figures}");
     eprintln!("took {} s", began.elapsed().as_secs());
-    if write { page::write(&figures) } else { Ok(()) }
+    if write { page::write(&figures, &chart) } else { Ok(()) }
 }
 
 impl Column {
@@ -144,7 +150,7 @@ impl Column {
 impl Loads {
     fn measure(lines: usize, size_bytes: usize, cluster: &mut BenchCluster, cores: usize) -> Self {
         let mut carry = |rate, seconds| {
-            let carried = cluster.run_load(&Load { lines, size_bytes, rate, seconds, interval_ms: None });
+            let carried = cluster.run_load(&Load { lines, size_bytes, rate, seconds, keys: &[] });
             let carried = report_progress(&format!("{size_bytes} B, {lines} subscriptions, {rate}/s"), carried)?;
             if let Some(why) = &carried.fell_behind {
                 eprintln!("  not sustained: {why}");

@@ -4,11 +4,11 @@
 use anyhow::Result;
 
 use super::{
-    Loads, ROUNDS, USUAL_BYTES,
+    CALM_SECONDS, Loads, ROUNDS, TYPICAL_RATE, USUAL_BYTES,
     figure::{Figure, cell},
     machine::Machine,
     peers::{Sample, slow},
-    rig::{BenchCluster, TlsScope},
+    rig::{BenchCluster, Load, TlsScope},
     table::Table,
 };
 use crate::harness::OLD_NODE;
@@ -60,6 +60,27 @@ pub fn run(pairs: usize) -> Result<()> {
     Ok(())
 }
 
+/// Measures a stream that commits every 100 ms on both builds `pairs` times, and prints the medians.
+#[doc(hidden)]
+pub fn run_rare_commits(pairs: usize) -> Result<()> {
+    const KEYS: [(&str, u64); 2] = [("twinfeed.commit.interval.ms", 100), ("twinfeed.websocket.read.interval.ms", 50)];
+    let machine = Machine::inspect()?;
+    let mut rigs = both_builds()?;
+    let mut cpu_us = |(build, keys): (usize, &'static [_])| {
+        let load = Load { lines: 2, size_bytes: USUAL_BYTES, rate: TYPICAL_RATE, seconds: CALM_SECONDS, keys };
+        let result = super::report_progress("rare commits", rigs[build].run_load(&load))?;
+        Some(result.nodes_us.filter(|_| result.fell_behind.is_none())?.median)
+    };
+    let rounds =
+        Vec::from_iter((0..pairs).map(|_| [(0, &KEYS[..1]), (1, &KEYS[..1]), (1, &KEYS[..])].map(&mut cpu_us)));
+    let mut table = empty_table();
+    for (name, index) in [("5,000/s: node CPU, µs per message", 1), ("… if this build reads every 50 ms", 2)] {
+        add_row(&mut table, name, false, rounds.iter().map(|round| round[0].zip(round[index])));
+    }
+    println!("{machine}\n\n{table}");
+    Ok(())
+}
+
 /// Measures idle nodes and many slow streams on both builds, and prints the medians.
 pub fn run_slow_streams() -> Result<()> {
     let machine = Machine::inspect()?;
@@ -84,8 +105,11 @@ fn add_slow_rows(table: &mut Table, rigs: &[BenchCluster; 2]) {
     let mut add_samples = |name: &str, [old, new]: &[Vec<Option<Sample>>; 2], of: fn(Sample) -> Option<f64>| {
         add_row(table, name, false, old.iter().zip(new).map(|(old, new)| old.and_then(of).zip(new.and_then(of))));
     };
-    let samples = builds.map(|(name, rig)| slow::topic_each(name, rig.cluster(), rig.bootstrap(), ROUNDS));
+    let [[old_early, old], [new_early, new]] =
+        builds.map(|(name, rig)| slow::topic_each(name, rig.cluster(), rig.bootstrap(), ROUNDS));
+    let samples = [old, new];
     add_samples(&format!("{} topics at {}/s: cores", slow::STREAMS, slow::RATE), &samples, |it| Some(it.cores));
+    add_samples("… in the first minute", &[old_early, new_early], |it| Some(it.cores));
     add_samples("… latency p99, ms", &samples, |it| Some(it.reception?.p99_ms));
     let samples = builds.map(|(name, rig)| slow::shared_topics(name, rig.cluster(), rig.bootstrap(), ROUNDS));
     let name =

@@ -34,15 +34,15 @@ const RELAYED: &str = "twinfeed_relay_bytes_total";
 
 /// The load on one connector.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Load {
+pub(super) struct Load<'a> {
     /// Number of subscriptions: one, or two on two nodes.
     pub(super) lines: usize,
     pub(super) size_bytes: usize,
     pub(super) rate: u64,
     /// Number of one-second samples.
     pub(super) seconds: usize,
-    /// Commit interval; `None` leaves it to the writer.
-    pub(super) interval_ms: Option<u64>,
+    /// Further keys of the connector.
+    pub(super) keys: &'a [(&'static str, u64)],
 }
 
 /// Measurements of one load.
@@ -105,6 +105,7 @@ impl BenchCluster {
     pub(super) fn start_binary(binary: &'static str, tls_scope: TlsScope) -> Result<Self> {
         let guarded = tls_scope == TlsScope::NodesAndKafka;
         let which = if guarded { KafkaOptions::Guarded { long_lived: true } } else { KafkaOptions::Shared };
+        super::broker::warm()?;
         let kafka = Kafka::start(which, IpAddr::V4(Ipv4Addr::LOCALHOST))?;
         let cluster = Cluster::start(ClusterOptions {
             nodes: NODES,
@@ -130,7 +131,7 @@ impl BenchCluster {
     }
 
     /// Sets up a load, measures it and removes it.
-    pub(super) fn run_load(&mut self, load: &Load) -> Result<LoadResult> {
+    pub(super) fn run_load(&mut self, load: &Load<'_>) -> Result<LoadResult> {
         let cluster = &self.cluster;
         let topics = Topics::create(self.bootstrap(), 1)?;
         let topic = topics.names[0].clone();
@@ -144,7 +145,7 @@ impl BenchCluster {
             // The default limit would be mistaken for the limit of the machine.
             ("twinfeed.websocket.received.per.second.max", "10000000".to_owned()),
         ];
-        config.extend(load.interval_ms.map(|ms| ("twinfeed.commit.interval.ms", ms.to_string())));
+        config.extend(load.keys.iter().map(|(key, value)| (*key, value.to_string())));
         cluster.admin.create(&topic, &config)?;
         let carried = self.measure(load, &topic);
         self.cluster.admin.delete(&topic)?;
@@ -156,7 +157,7 @@ impl BenchCluster {
         carried
     }
 
-    fn measure(&self, load: &Load, connector: &str) -> Result<LoadResult> {
+    fn measure(&self, load: &Load<'_>, connector: &str) -> Result<LoadResult> {
         wait_for("the stream to flow", SETTLE_MAX, || self.flowing(load, connector))?;
         sleep_for(WARM_UP);
         let roles = self.flowing(load, connector).context("the stream stopped flowing")?;
@@ -182,7 +183,7 @@ impl BenchCluster {
     }
 
     /// Returns the stream's status if it has committed records and has all its subscriptions.
-    fn flowing(&self, load: &Load, connector: &str) -> Option<ConnectorStatus> {
+    fn flowing(&self, load: &Load<'_>, connector: &str) -> Option<ConnectorStatus> {
         let connector = self.cluster.admin.connector(connector).ok()?;
         let is_whole = load.lines == 1 || Cluster::shows_redundant(&connector);
         connector.status.filter(|status| is_whole && status.records_committed > 0)

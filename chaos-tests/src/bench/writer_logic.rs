@@ -193,6 +193,7 @@ fn settings(feeds: u8) -> StreamConfig {
         identity: MessageIdentity::Content,
         merge: MergeOptions::default(),
         commit_interval_us: None,
+        read_delay_ms: 0,
         order: SequenceWaits::default(),
         behind_ms_max: 5_000,
         age_ms_max: 0,

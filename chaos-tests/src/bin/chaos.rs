@@ -125,6 +125,21 @@ enum Command {
         #[arg(long, default_value_t = 500_000)]
         records: u64,
     },
+    /// Benchmark the recording of 1,000 symbols beside cryptofeed.
+    BenchMarket {
+        /// Captures of Binance's trades and book updates, with one message on each line.
+        #[arg(required = true)]
+        captures: Vec<PathBuf>,
+        /// Measure only the rows whose titles contain one of these texts.
+        #[arg(long, value_delimiter = ',')]
+        only: Vec<String>,
+    },
+    /// Measure the bytes that messages take in Kafka, by codec and commit interval.
+    BenchStorage {
+        /// Captures of feeds, with one JSON message on each line.
+        #[arg(required = true)]
+        captures: Vec<PathBuf>,
+    },
     /// Compare throughput and latency with the older release in TWINFEED_BIN_TWINFEED_OLD.
     Compare {
         /// Number of measurements per build. A pair takes about a minute.
@@ -133,6 +148,9 @@ enum Command {
         /// Compare idle nodes and many slow streams instead of one fast stream.
         #[arg(long, conflicts_with = "pairs")]
         slow_streams: bool,
+        /// Compare one stream that commits every 100 ms.
+        #[arg(long, conflicts_with = "slow_streams")]
+        rare_commits: bool,
     },
 }
 
@@ -165,6 +183,13 @@ fn main() -> Result<ExitCode> {
             bench::databases::run(rows, rounds.into()).map(|()| ExitCode::SUCCESS)
         }
         Some(Command::BenchExport { records }) => bench::export::run(records).map(|()| ExitCode::SUCCESS),
+        Some(Command::BenchMarket { captures, only }) => {
+            bench::market::run(&captures, &only).map(|()| ExitCode::SUCCESS)
+        }
+        Some(Command::BenchStorage { captures }) => bench::storage::run(&captures).map(|()| ExitCode::SUCCESS),
+        Some(Command::Compare { rare_commits: true, pairs, .. }) => {
+            bench::paired::run_rare_commits(pairs.into()).map(|()| ExitCode::SUCCESS)
+        }
         Some(Command::BenchCoverage) => bench::run_coverage().map(|()| ExitCode::SUCCESS),
         Some(Command::Compare { slow_streams: true, .. }) => {
             bench::paired::run_slow_streams().map(|()| ExitCode::SUCCESS)

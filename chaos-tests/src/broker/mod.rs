@@ -91,6 +91,10 @@ pub struct Broker {
 impl Broker {
     /// Finds or starts a broker and waits up to 60 s until it answers a metadata request.
     pub fn start() -> Result<Self, Error> {
+        Self::find_or_start(false)
+    }
+
+    fn find_or_start(long_lived: bool) -> Result<Self, Error> {
         if let Some(bootstrap) = std::env::var(ADDRESS_VARIABLE).ok().filter(|address| !address.is_empty()) {
             return if answers(&bootstrap, Duration::from_millis(READY_MS_MAX)) {
                 Ok(Self { bootstrap, proxied: None, guard: None, own: None, _ports: Vec::new() })
@@ -98,7 +102,7 @@ impl Broker {
                 Err(Error::NotReady { log: format!("no answer from {bootstrap}") })
             };
         }
-        Self::start_on(&cached_software()?, &BrokerOptions::default(), SHARED_SESSION_MS)
+        Self::start_on(&cached_software()?.long_lived(long_lived), &BrokerOptions::default(), SHARED_SESSION_MS)
     }
 
     /// Starts a dedicated broker, for tests that need special listeners or inject faults.
@@ -118,8 +122,13 @@ impl Broker {
 
     /// Returns the broker of this test process, started on the first call. It stops with the process.
     pub fn shared() -> &'static Self {
+        Self::shared_as(false)
+    }
+
+    /// Like [`Self::shared`]. The first call decides on [`BrokerOptions::long_lived`].
+    pub(crate) fn shared_as(long_lived: bool) -> &'static Self {
         static SHARED: OnceLock<Broker> = OnceLock::new();
-        SHARED.get_or_init(|| Self::start().unwrap_or_else(|error| panic!("{error}")))
+        SHARED.get_or_init(|| Self::find_or_start(long_lived).unwrap_or_else(|error| panic!("{error}")))
     }
 
     /// Returns `host:port` for `bootstrap.servers`.

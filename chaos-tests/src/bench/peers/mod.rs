@@ -1,6 +1,7 @@
 //! Twinfeed beside its peers on one broker: a bare librdkafka loop, and Kafka Connect in its exactly-once mode. They take
 //! turns in each round, and all are measured in the same way, from outside.
 
+mod chart;
 pub(super) mod coverage;
 mod observer;
 mod requests;
@@ -27,7 +28,7 @@ use super::{
     table::Table,
     topics::Topics,
 };
-use crate::{broker::Broker, harness::sleep_for};
+use crate::harness::sleep_for;
 
 const SAMPLE_TIME: Duration = Duration::from_secs(4);
 const TRY_TIME: Duration = Duration::from_secs(2);
@@ -60,6 +61,8 @@ struct Results {
     busy: Vec<Option<Sample>>,
     highest: Vec<Option<f64>>,
     many: Vec<Option<Sample>>,
+    /// The same streams just after their start.
+    many_new: Vec<Option<Sample>>,
     idle_percent: Vec<Option<f64>>,
     kafka: Option<KafkaUse>,
 }
@@ -74,8 +77,9 @@ struct Comparison {
     connect: Results,
 }
 
-pub(super) fn table(parts: &[Part], rounds: usize) -> Result<Table> {
-    let bootstrap = Broker::shared().bootstrap();
+/// Returns the figures, and a chart in SVG that is right only if all parts were measured.
+pub(super) fn compare(parts: &[Part], rounds: usize) -> Result<(Table, String)> {
+    let bootstrap = super::broker::warm()?;
     let mut all = Comparison::default();
     let twinfeed = subject::twinfeed(bootstrap)?;
     let connect = parts.contains(&Part::Connect).then(|| subject::connect(bootstrap)).transpose()?;
@@ -92,10 +96,10 @@ pub(super) fn table(parts: &[Part], rounds: usize) -> Result<Table> {
     }
     if parts.contains(&Part::Many) {
         all.twinfeed.idle_percent = (0..rounds).map(|_| slow::idle_percent(&*twinfeed)).collect();
-        all.twinfeed.many = slow::topic_each("Twinfeed", &*twinfeed, bootstrap, rounds);
+        [all.twinfeed.many_new, all.twinfeed.many] = slow::topic_each("Twinfeed", &*twinfeed, bootstrap, rounds);
         all.bare.many = slow::bare_loops(bootstrap, rounds);
         if let Some(connect) = &connect {
-            all.connect.many = slow::topic_each("Connect", &**connect, bootstrap, rounds);
+            [all.connect.many_new, all.connect.many] = slow::topic_each("Connect", &**connect, bootstrap, rounds);
         }
     }
     drop(twinfeed);
@@ -106,7 +110,7 @@ pub(super) fn table(parts: &[Part], rounds: usize) -> Result<Table> {
             all.connect.kafka = report_progress("Connect, requests", requests::measure(subject::connect));
         }
     }
-    Ok(summary::table(&all))
+    Ok((summary::table(&all), summary::chart(&all)))
 }
 
 impl Results {

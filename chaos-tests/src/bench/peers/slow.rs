@@ -22,26 +22,28 @@ pub(in crate::bench) const RATE: u64 = 20;
 pub(in crate::bench) const STREAMS: usize = 100;
 pub(in crate::bench) const MANY_STREAMS: usize = 1_000;
 pub(in crate::bench) const MANY_STREAMS_TOPICS: usize = 20;
-/// Twinfeed merges slow writers in two steps, each after ten seconds. Meanwhile the broker's JVM warms up.
+/// Below cluster version 4, Twinfeed merges slow writers in two steps, each after ten seconds.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
 /// The bare loops are one for each node, with the commit interval that was best for their latency.
 const BARE_LOOPS: usize = 3;
 const BARE_INTERVAL: Duration = Duration::from_millis(100);
 const IDLE_TIME: Duration = Duration::from_secs(2);
 
-/// Measures the streams that have a topic each, with a consumer.
+/// Measures the streams that have a topic each, with a consumer: as soon as they are healthy, and again when they have settled.
 pub(in crate::bench) fn topic_each(
     name: &str,
     subject: &dyn Subject,
     bootstrap: &str,
     samples: usize,
-) -> Vec<Option<Sample>> {
-    let workload = Workload::start(subject, bootstrap, STREAMS, RATE);
-    let samples = workload.and_then(|workload| {
-        sleep_for(SETTLE_TIME);
-        workload.consume(samples, SAMPLE_TIME)
-    });
-    reported(&format!("{name}, {STREAMS} streams"), samples)
+) -> [Vec<Option<Sample>>; 2] {
+    let what = format!("{name}, {STREAMS} streams");
+    let Some(workload) = report_progress(&what, Workload::start(subject, bootstrap, STREAMS, RATE)) else {
+        return [vec![None], vec![None]];
+    };
+    [Duration::ZERO, SETTLE_TIME].map(|pause| {
+        sleep_for(pause);
+        reported(&what, workload.consume(samples, SAMPLE_TIME))
+    })
 }
 
 /// Measures the streams that share their topics. A consumer of them would saturate a small machine.

@@ -1,6 +1,6 @@
 //! The table of a comparison. Each figure is the median of the rounds, and each ratio is that of two figures. Pure.
 
-use super::{Comparison, Results, observer::Sample, slow};
+use super::{Comparison, Results, chart, observer::Sample, slow};
 use crate::bench::{
     BUSY_RATE, TYPICAL_RATE,
     figure::{Figure, cell, digits},
@@ -36,12 +36,27 @@ pub(super) fn table(all: &Comparison) -> Table {
         &|it| each(&it.many, |it| Some(it.cores)),
         None,
     );
+    let cores = |it: &Sample| Some(it.cores);
+    row("… in the first minute", &|it| each(&it.many_new, cores), Some(each(&all.bare.many, cores)));
     row("… latency p50, ms", &|it| each(&it.many, p50), None);
     row("… p99, ms", &|it| each(&it.many, p99), None);
     row("no connector: % of one core", &|it| it.idle_percent.clone(), None);
     row("one connector: requests per transaction", &|it| vec![it.kafka.map(|it| it.requests_per_transaction)], None);
     row("… connections to the broker", &|it| vec![it.kafka.map(|it| it.connections as f64)], None);
     table
+}
+
+pub(super) fn chart(all: &Comparison) -> String {
+    let median = |samples: &[Option<Sample>]| Some(Figure::of(samples.iter().flatten().map(Sample::cpu_us))?.median);
+    let ratios = |bare, of: fn(&Results) -> &[Option<Sample>]| {
+        [&all.twinfeed, &all.connect].map(|results| Some(median(of(results))? / median(bare)?))
+    };
+    let one_stream = |rate: u64| format!("one stream of {}/s", digits(rate as f64));
+    chart::draw(&[
+        (format!("{} streams of {}/s", slow::STREAMS, slow::RATE), ratios(&all.bare.many, |it| &it.many)),
+        (one_stream(TYPICAL_RATE), ratios(&all.bare_paced, |it| &it.typical)),
+        (one_stream(BUSY_RATE), ratios(&all.bare.busy, |it| &it.busy)),
+    ])
 }
 
 fn each(samples: &[Option<Sample>], of: impl Fn(&Sample) -> Option<f64>) -> Rounds {
