@@ -10,6 +10,11 @@ config:
   twinfeed.market.symbols.field: /symbol
   twinfeed.market.symbols.match: /status=TRADING
   twinfeed.market.symbols.per.connection: 200
+  # These save storage and CPU time. Records arrive up to 0.3 s late, and their receive times are late by up to 25 ms.
+  producer.override.compression.type: zstd
+  producer.override.compression.zstd.level: 1
+  twinfeed.commit.interval.ms: 250
+  twinfeed.websocket.read.interval.ms: 25
 
   # A connection may have 1,024 streams, send 5 messages a second including pongs, and last 24 hours.
   twinfeed.symbols.subscribe: '{"method":"SUBSCRIBE","params":{symbols},"id":{id}}'

@@ -10,6 +10,11 @@ config:
   twinfeed.market.symbols.field: /symbol
   twinfeed.market.symbols.match: /status=Trading
   twinfeed.market.symbols.per.connection: 100
+  # These save storage and CPU time. Records arrive up to 0.3 s late, and their receive times are late by up to 25 ms.
+  producer.override.compression.type: zstd
+  producer.override.compression.zstd.level: 1
+  twinfeed.commit.interval.ms: 250
+  twinfeed.websocket.read.interval.ms: 25
 
   # A message may subscribe to 10 topics.
   twinfeed.symbols.subscribe: '{"op":"subscribe","args":{symbols}}'
@@ -41,6 +46,10 @@ config:
   twinfeed.market.symbols.field: /symbol
   twinfeed.market.symbols.match: /status=Trading
   twinfeed.market.symbols.per.connection: 100
+  producer.override.compression.type: zstd
+  producer.override.compression.zstd.level: 1
+  twinfeed.commit.interval.ms: 250
+  twinfeed.websocket.read.interval.ms: 25
 
   # A message may subscribe to 10 topics.
   twinfeed.symbols.subscribe: '{"op":"subscribe","args":{symbols}}'

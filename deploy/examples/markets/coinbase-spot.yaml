@@ -18,6 +18,11 @@ config:
   twinfeed.timestamp.field: /time
 
   twinfeed.market.symbols.per.connection: 200
+  # These save storage and CPU time. Records arrive up to 0.3 s late, and their receive times are late by up to 25 ms.
+  producer.override.compression.type: zstd
+  producer.override.compression.zstd.level: 1
+  twinfeed.commit.interval.ms: 250
+  twinfeed.websocket.read.interval.ms: 25
   twinfeed.symbols.subscribe: '{"type":"subscribe","product_ids":{symbols},"channels":["matches"]}'
   twinfeed.symbols.per.message: 50
   twinfeed.websocket.ignore.match: /type=last_match
@@ -50,6 +55,10 @@ config:
   twinfeed.timestamp.field: /time
 
   twinfeed.market.symbols.per.connection: 25
+  producer.override.compression.type: zstd
+  producer.override.compression.zstd.level: 1
+  twinfeed.commit.interval.ms: 250
+  twinfeed.websocket.read.interval.ms: 25
   twinfeed.symbols.subscribe: '{"type":"subscribe","product_ids":{symbols},"channels":["level2_batch"]}'
   twinfeed.symbols.per.message: 25
   twinfeed.snapshot.match: /type=snapshot

@@ -9,6 +9,11 @@ config:
   twinfeed.market.symbols.url: https://api.kraken.com/0/public/AssetPairs?assetVersion=1
   twinfeed.market.symbols.list: /result
   twinfeed.market.symbols.per.connection: 200
+  # These save storage and CPU time. Records arrive up to 0.3 s late, and their receive times are late by up to 25 ms.
+  producer.override.compression.type: zstd
+  producer.override.compression.zstd.level: 1
+  twinfeed.commit.interval.ms: 250
+  twinfeed.websocket.read.interval.ms: 25
 
   twinfeed.websocket.subscribe.after.match: /channel=status
   twinfeed.websocket.subscription.ack.match: /method=subscribe && /success=true
@@ -45,6 +50,10 @@ config:
   twinfeed.market.symbols.url: https://api.kraken.com/0/public/AssetPairs?assetVersion=1
   twinfeed.market.symbols.list: /result
   twinfeed.market.symbols.per.connection: 200
+  producer.override.compression.type: zstd
+  producer.override.compression.zstd.level: 1
+  twinfeed.commit.interval.ms: 250
+  twinfeed.websocket.read.interval.ms: 25
 
   twinfeed.websocket.subscribe.after.match: /channel=status
   twinfeed.websocket.subscription.ack.match: /method=subscribe && /success=true

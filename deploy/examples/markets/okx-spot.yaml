@@ -21,6 +21,11 @@ config:
 
   # The channel trades-all has each trade by itself. A connection may subscribe 480 times in an hour.
   twinfeed.market.symbols.per.connection: 200
+  # These save storage and CPU time. Records arrive up to 0.3 s late, and their receive times are late by up to 25 ms.
+  producer.override.compression.type: zstd
+  producer.override.compression.zstd.level: 1
+  twinfeed.commit.interval.ms: 250
+  twinfeed.websocket.read.interval.ms: 25
   twinfeed.symbols.subscribe: '{"op":"subscribe","args":[{"channel":"trades-all","instId":"{symbol}"}]}'
   twinfeed.split: true
   twinfeed.split.field: /data
@@ -59,6 +64,10 @@ config:
 
   # OKX recommends fewer than 30 books on a connection.
   twinfeed.market.symbols.per.connection: 25
+  producer.override.compression.type: zstd
+  producer.override.compression.zstd.level: 1
+  twinfeed.commit.interval.ms: 250
+  twinfeed.websocket.read.interval.ms: 25
   twinfeed.symbols.subscribe: '{"op":"subscribe","args":[{"channel":"books","instId":"{symbol}"}]}'
   twinfeed.symbol.field: /arg/instId
   twinfeed.timestamp.field: /data/0/ts
