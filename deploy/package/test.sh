@@ -127,6 +127,20 @@ verifies() {
   say "  $(grep -o 'sent=.* reordered=0' <<<"$verdict")"
 }
 
+# Runs "Record a market" of docs/walkthroughs.md. The machine has no DuckDB, so the rows are counted in a second format.
+records_a_market() {
+  inside systemd-run --collect --unit venue twinfeed feed market --listen 127.0.0.1:9002 --symbols 40
+  within 30 inside bash -c ': </dev/tcp/127.0.0.1/9002'
+  inside wsctl apply --recipe test-market --wait --timeout 2m
+  sleep 10
+  prints '*market.parquet: complete, *' inside twinfeed export market --bootstrap "$kafka" -o /srv/market.parquet
+  inside twinfeed export market --bootstrap "$kafka" -o /srv/market.jsonl
+  prints 'live 40 snapshot 40' jq -rs 'group_by(.kind) | map("\(.[0].kind) \(unique_by(.symbol) | length)") | join(" ")' "$root/srv/market.jsonl"
+  inside wsctl connector delete 'market-*' --yes
+  inside systemctl stop venue
+  say "deb: recorded a market, and exported it as complete"
+}
+
 # life_cycle FORMAT PORT INSTALL...: installs revision 1, delivers a feed, and upgrades to revision 2 with the command INSTALL.
 life_cycle() {
   local format=$1 port=$2 install=${*:3} process connectors
@@ -197,9 +211,10 @@ trusts_the_system_cas() {
 }
 
 test_deb() {
-  life_cycle deb 9001 apt-get install --yes
+  life_cycle deb 9005 apt-get install --yes
   prints '*-2' inside dpkg-query --show twinfeed
   has_files /usr vendor-completions
+  records_a_market
   trusts_the_system_cas
 
   inside apt-get remove --yes twinfeed

@@ -76,8 +76,8 @@ impl TestCluster {
     }
 
     /// Starts the nodes of the release that [`OLD_NODE`] names.
-    pub fn of_older_release(nodes: usize) -> Self {
-        Self::launch(OLD_NODE, Broker::shared().bootstrap(), nodes, STEADY_ROLES)
+    pub fn of_older_release(nodes: usize, variables: Variables<'_>) -> Self {
+        Self::launch(OLD_NODE, Broker::shared().bootstrap(), nodes, &[STEADY_ROLES, variables].concat())
     }
 
     fn launch(binary: &'static str, bootstrap: &str, nodes: usize, variables: Variables<'_>) -> Self {

@@ -5,13 +5,14 @@ mod audit;
 mod recording;
 mod size;
 mod topic;
+mod upgrade;
 mod usage;
 mod venue;
 mod venue_rules;
 
 use std::time::Instant;
 
-use twinfeed_chaos::harness::sleep_for;
+use twinfeed_chaos::{harness::sleep_for, testing::TestCluster};
 
 use crate::market::{recording::Recording, size::Size};
 
@@ -30,7 +31,7 @@ fn a_whole_market_is_recorded_completely() {
 }
 
 fn record(size: Size) {
-    let mut recording = Recording::start(size);
+    let mut recording = Recording::start(TestCluster::start(3), size, &[]);
     let changes: [Step; 2] = [Recording::list_and_delist, Recording::kill_an_owner];
     let changes = || changes.into_iter().cycle().take(size.changes);
     let mut steps: Vec<Step> = changes().collect();

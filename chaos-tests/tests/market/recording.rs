@@ -30,7 +30,7 @@ const FAULTS_SHOWN_MAX: usize = 20;
 
 pub(crate) struct Recording {
     size: Size,
-    cluster: TestCluster,
+    pub(crate) cluster: TestCluster,
     venue: Venue,
     topic: Topic,
     usage: Usage,
@@ -49,10 +49,10 @@ struct Placed {
 }
 
 impl Recording {
-    pub(crate) fn start(size: Size) -> Self {
+    /// Records with the recipe, except for the keys in `omitted`.
+    pub(crate) fn start(cluster: TestCluster, size: Size, omitted: &[&str]) -> Self {
         let topic = unique("market");
         let usage = Usage::start();
-        let cluster = TestCluster::start(3);
         let venue = Venue::start(&[
             ("symbols", size.symbols),
             ("interval-ms", size.interval_ms),
@@ -64,6 +64,7 @@ impl Recording {
         let mut keys = BTreeMap::from_iter(DEFINITION.lines().filter_map(|line| line.split_once('=')));
         // Without a common budget, the connectors exceed the venue's limit and must obey its Retry-After.
         keys.remove("twinfeed.host.weight.per.minute");
+        keys.retain(|key, _| !omitted.contains(key));
         let own = [
             ("kafka.topic", topic.clone()),
             ("twinfeed.market.symbols.per.connection", size.per_connection.to_string()),
@@ -115,6 +116,24 @@ impl Recording {
         self.cluster.wait_answering(&owner).unwrap();
         self.cluster.wait_settled().unwrap();
         self.wait_redundant(None);
+    }
+
+    /// Restarts each node with this program. The market must have no gap.
+    pub(crate) fn restart_as(&mut self, binary: &'static str) {
+        self.cluster.use_binary(binary);
+        for node in ["n1", "n2", "n3"] {
+            self.wait_redundant(None);
+            self.usage.sample(&mut self.cluster);
+            assert_eq!(self.cluster.terminate(node).unwrap(), 0);
+            self.cluster.start_node(node).unwrap();
+            self.cluster.wait_answering(node).unwrap();
+            self.cluster.wait_settled().unwrap();
+            self.log(&format!("{node} runs {binary}"));
+        }
+        self.wait_redundant(None);
+        for connector in self.connectors() {
+            assert_eq!(self.wait("the coverage", |it| it.read_coverage(&connector)), [], "{connector}");
+        }
     }
 
     /// Both connections return to a venue that rejects one of their symbols.
@@ -198,7 +217,8 @@ impl Recording {
         self.log(&format!("applied, and {} connectors are unchanged", printed.matches("unchanged").count()));
         self.wait_redundant(None);
         let mut new = Vec::new();
-        for connector in self.cluster.admin.status().unwrap().connectors {
+        let connectors = self.cluster.admin.status().unwrap().connectors;
+        for connector in connectors.iter().filter(|it| it.name.starts_with("market-")) {
             let config = self.cluster.admin.connector(&connector.name).unwrap().config;
             for symbol in config["twinfeed.symbols"].split(',') {
                 assert!(!self.delisted.contains(symbol), "{symbol} is still in {}", connector.name);
@@ -295,13 +315,14 @@ impl Recording {
         listed.map(|(_, placed)| placed.connector.clone()).collect()
     }
 
-    /// Waits until every connector is redundant without the node `dead`.
+    /// Waits until every stream is redundant without the node `dead`.
     fn wait_redundant(&mut self, dead: Option<&str>) {
         self.wait("redundant connectors", |it| {
             for connector in it.cluster.admin.status()?.connectors {
                 let status = connector.status.clone().unwrap_or_default();
                 let is_moved = dead.is_none_or(|dead| status.owner != dead && status.standby != dead);
-                ensure!(is_moved && Cluster::shows_redundant(&connector), "{}: {status:?}", connector.name);
+                let is_ready = !status.tasks.is_empty() || is_moved && Cluster::shows_redundant(&connector);
+                ensure!(is_ready, "{}: {status:?}", connector.name);
             }
             Ok(())
         });

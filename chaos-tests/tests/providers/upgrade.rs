@@ -16,7 +16,7 @@ use crate::providers::{
 #[test]
 #[ignore = "runs in `./dev step upgrade`"]
 fn the_gaps_of_the_last_release_are_listed_and_filled_after_a_rolling_upgrade() {
-    let mut cluster = TestCluster::of_older_release(3);
+    let mut cluster = TestCluster::of_older_release(3, &[]);
     let is_available = Arc::new(AtomicBool::new(false));
     let answers = Arc::clone(&is_available);
     let unfilled = Recorded::create(&cluster, "old-unfilled", BY_PERIOD, move |target, published| {
