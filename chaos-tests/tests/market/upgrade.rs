@@ -44,8 +44,8 @@ fn copy(cluster: &TestCluster, topic: &str, database: &Database, file: &Path) ->
             ("poll.interval.ms", "20"),
         ],
     );
-    create("FileStreamSink", &[("topics", topic), ("file", file)]);
-    create("FileStreamSource", &[("topic", &copies[1]), ("file", file)]);
+    create("FileStreamSink", &[("topics", topic), ("file", file), ("twinfeed.node", "n2")]);
+    create("FileStreamSource", &[("topic", &copies[1]), ("file", file), ("twinfeed.node", "n2")]);
     copies
 }
 

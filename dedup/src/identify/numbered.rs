@@ -205,7 +205,7 @@ mod tests {
         for (pointer, message) in
             [("/1", "[0,7]"), ("/a/0", r#"{"a":[7]}"#), ("/t", r#"{"\u0074":7}"#), ("/a~1b", r#"{"a/b":7}"#)]
         {
-            let numbered = SequenceFields::new(pointer, Predecessor::Nothing, &[]).unwrap();
+            let numbered = SequenceFields::new(pointer, Predecessor::Nothing, &[]).expect("a pointer");
             assert_eq!(numbered.range(message.as_bytes()).map(|range| range.to), Some(7), "{message}");
         }
     }
