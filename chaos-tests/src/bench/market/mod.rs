@@ -37,7 +37,7 @@ const START_MAX: Duration = Duration::from_secs(180);
 const PACKAGES: [&str; 2] = ["cryptofeed==2.4.1", "aiokafka[zstd]==0.15.0"];
 /// The time in which cryptofeed has an update of nearly every symbol, fetches its book, and catches up.
 const CRYPTOFEED_START: Duration = Duration::from_secs(40);
-/// The time for which Twinfeed inspects every message of a new subscription.
+/// A pause before the samples, because new subscriptions cost more than later.
 const TWINFEED_START: Duration = Duration::from_secs(15);
 const READ_INTERVAL: &str = "twinfeed.websocket.read.interval.ms";
 
