@@ -21,7 +21,7 @@ use super::{foreign_producer, scraper::Scraper};
 
 pub(super) const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// Low enough that a brief stall of the machine cannot build a backlog that grows by a hundred per second.
-const RATE: u64 = 120;
+pub(super) const RATE: u64 = 120;
 /// Large enough to fill the smallest buffer within seconds.
 const SIZE_BYTES: u64 = 2_500;
 /// Two paths for each dual connector of the feed, and one for the single connector.
@@ -143,6 +143,17 @@ impl AlertFixture {
             last.as_ref().filter(|status| is_it(status)).map(drop)
         })
         .with_context(|| format!("{last:?}"))
+    }
+
+    /// Waits until a connector is complete through the present.
+    pub(super) fn wait_complete(&self, name: &str) -> Result<()> {
+        let now_s = std::time::UNIX_EPOCH.elapsed()?.as_secs_f64();
+        let series = format!("twinfeed_complete_through_timestamp_seconds{{connector=\"{name}\"}} ");
+        wait_for(&series, STEP_MAX, || {
+            let scraped: String = self.cluster.nodes.iter().filter_map(|node| exposition(&node.http).ok()).collect();
+            let through_s: f64 = scraped.lines().find_map(|line| line.strip_prefix(&series))?.parse().ok()?;
+            (through_s >= now_s).then_some(())
+        })
     }
 
     /// Checks that the metrics, and with them the alerts, show the same connectors at risk as status does.

@@ -417,7 +417,9 @@ fn lagging_feed(fixture: &mut AlertFixture) -> Result<()> {
     let keys = [("twinfeed.redundancy", "single"), ("twinfeed.timestamp.field", "/at")];
     fixture.create("late", [feed.url("a"), feed.url("a")], &keys)?;
     fixture.more.push(feed);
-    fixture.reaches("late", |status| status.note.contains("the feed lags"))
+    fixture.reaches("late", |status| status.note.contains("the feed lags"))?;
+    // Its completeness advances only once the messages' times have passed the start of the subscription.
+    fixture.wait_complete("late")
 }
 
 fn delete_late(fixture: &mut AlertFixture) -> Result<()> {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::scraper::Scrape;
+use super::{fixture::RATE, scraper::Scrape};
 
 /// The job name in deploy/observability/prometheus.yml.
 const JOB: &str = "twinfeed";
@@ -12,6 +12,10 @@ pub(super) const BEFORE_S: usize = 3;
 /// Lengths of the extrapolated past and future; longer than the longest wait of any rule.
 pub(super) const HISTORY_S: u64 = 1_260;
 pub(super) const TAIL_S: u64 = 1_600;
+/// A time that stands still varies by less than this, because each report converts it from the monotonic clock.
+const ROUNDING_S: f64 = 0.05;
+/// The lag of a sink that keeps up varies by less than half a second of its feed.
+const LAG_NOISE: f64 = RATE as f64 / 2.0;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Sample {
@@ -165,9 +169,11 @@ fn slope(kind: Kind, known: &[(usize, f64)]) -> f64 {
     let (Some((from, first)), Some((to, last))) = (known.first(), known.last()) else { return 0.0 };
     match kind {
         Kind::Gauge => 0.0,
-        Kind::Timestamp => f64::from(u8::from(last > first)),
+        Kind::Timestamp => f64::from(u8::from(last - first > ROUNDING_S)),
         Kind::Count if to > from && last > first => (last - first) / (to - from) as f64,
-        Kind::Lag if to > from && known.is_sorted_by(|a, b| a.1 <= b.1) => (last - first) / (to - from) as f64,
+        Kind::Lag if last - first > LAG_NOISE && known.is_sorted_by(|a, b| a.1 <= b.1) => {
+            (last - first) / (to - from) as f64
+        }
         Kind::Count | Kind::Lag => 0.0,
     }
 }
