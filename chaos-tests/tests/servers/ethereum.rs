@@ -101,7 +101,11 @@ fn the_topic_equals_the_logs_after_an_outage_of_a_minute_and_a_kill_during_the_f
     let urls = [format!("ws://{}", gateway.address()), format!("http://{}", archive.address())];
     reader.create(recipe("ethereum", &[("websocket.url", &urls[0]), ("twinfeed.backfill.url", &urls[1])]));
     chain.mine(25);
-    reader.wait_redundant();
+    // The gap begins at the last answered ping, and the request needs the cursor of an earlier log.
+    let mined_s = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
+    let through_s = || reader.cluster.total("twinfeed_complete_through_timestamp_seconds").unwrap();
+    wait_for("a ping after the first logs", STEP_MAX, || (through_s() > mined_s).then_some(())).unwrap();
+    chain.mine(5);
 
     drop(gateway);
     chain.mine(OUTAGE_BLOCKS);
