@@ -72,12 +72,20 @@ pub struct StoredRecord {
 pub fn records(bootstrap: &str, topic: &str) -> Result<Vec<StoredRecord>> {
     let consumer = reader(bootstrap, [&topic.to_owned()], Offset::Beginning)?;
     let end = consumer.fetch_watermarks(topic, 0, QUIET[1])?.1;
-    let began = Instant::now();
+    let mut last_record = Instant::now();
     let mut records = Vec::new();
+    let mut next = 0;
     // A transaction marker takes the last offset.
-    while !matches!(consumer.position()?.elements()[0].offset(), Offset::Offset(next) if next + 1 >= end) && end > 0 {
-        anyhow::ensure!(began.elapsed() < QUIET[1], "the end of {topic} was not reached");
-        let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) else { continue };
+    while end > 0 && (next == 0 || next + 1 < end) {
+        let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) else {
+            anyhow::ensure!(last_record.elapsed() < QUIET[1], "{topic} was read to the offset {next} of {end}");
+            // This waits for a thread of librdkafka, which is too slow to do for each record.
+            if let Offset::Offset(position) = consumer.position()?.elements()[0].offset() {
+                next = position;
+            }
+            continue;
+        };
+        (next, last_record) = (message.offset() + 1, Instant::now());
         let headers = message.headers().into_iter().flat_map(rdkafka::message::Headers::iter);
         let headers =
             headers.map(|header| (header.key.to_owned(), header.value.unwrap_or_default().to_vec())).collect();
