@@ -103,6 +103,11 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
     ("twinfeed.snapshot.weight", WEIGHTS, "twinfeed.snapshot.weight"),
     ("twinfeed.backfill.weight", WEIGHTS, "twinfeed.backfill.weight"),
     ("twinfeed.backfill.latest.url", WEIGHTS, "twinfeed.backfill.latest.url"),
+    (
+        "twinfeed.gap.numbers.per.symbol",
+        "../chaos-tests/tests/exports/markets.rs::a_small_binance_is_exported_whole_within_its_weights",
+        "tf.gap.all",
+    ),
     ("twinfeed.symbol.key", KEYED, "twinfeed.symbol.key"),
     ("twinfeed.symbols", DELISTED, "KEYS"),
     ("twinfeed.symbols.subscribe", DELISTED, "KEYS"),

@@ -200,6 +200,7 @@ fn settings(feeds: u8) -> StreamConfig {
         buffer_bytes_max: 256 << 20,
         when_full: twinfeed_writer::WhenFull::DropOldest,
         tells_gaps: false,
+        symbol_gaps: Default::default(),
         has_history: false,
         description: None,
         partitions: None,

@@ -14,6 +14,7 @@ const COMPLETE_THROUGH_MS_AT: Range<usize> = 82..90;
 const FLAGS_AT: usize = 102;
 /// The flag of the first record of a partition after a gap.
 const AFTER_GAP: u8 = 1;
+const AFTER_SYMBOL_GAP: u8 = 2;
 
 /// Tolerance of all bounds: a path lags by its skew and jitter, and a frame is timestamped when read, not when sent.
 pub const LATENCY_SLACK_MS: u64 = 250;
@@ -53,10 +54,11 @@ impl CompletenessClaims {
         let received_ms = big_endian(&stamp[RECEIVED_NS_AT]) / 1_000_000;
         self.started_ms = Some(self.started_ms.map_or(received_ms, |started_ms| started_ms.min(received_ms)));
         self.complete_through_ms = self.complete_through_ms.max(big_endian(&stamp[COMPLETE_THROUGH_MS_AT]));
-        if flags & AFTER_GAP != 0 {
-            match serde_json::from_slice::<Vec<ClaimedGap>>(header(record, "tf.gap").unwrap_or_default()) {
+        if flags & (AFTER_GAP | AFTER_SYMBOL_GAP) != 0 {
+            let key = if flags & AFTER_SYMBOL_GAP == 0 { "tf.gap" } else { "tf.gap.all" };
+            match serde_json::from_slice::<Vec<ClaimedGap>>(header(record, key).unwrap_or_default()) {
                 Ok(gaps) => self.add_gaps(&gaps),
-                Err(error) => self.malformed = Some(format!("a record after a gap has no valid `tf.gap`: {error}")),
+                Err(error) => self.malformed = Some(format!("a record after a gap has no valid `{key}`: {error}")),
             }
         }
     }

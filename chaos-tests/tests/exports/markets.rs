@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use twinfeed_chaos::{
-    harness::{Cluster, sleep_for},
+    broker::Broker,
+    harness::{Cluster, records, sleep_for},
     testing::TestCluster,
 };
 
@@ -56,7 +57,13 @@ fn assert_books_are_right(audit: &Value) {
     assert!(audit["without_book"] == 0 && audit["wrong_books"] == 0 && audit["compared"] != 0, "{audit}");
 }
 
-fn record_binance(mut cluster: TestCluster, (symbols, flags): (u64, &str), keys: &[(&str, &str)], length: Duration) {
+/// Returns the topic.
+fn record_binance(
+    mut cluster: TestCluster,
+    (symbols, flags): (u64, &str),
+    keys: &[(&str, &str)],
+    length: Duration,
+) -> String {
     let exchange = Exchange::start(&cluster, &format!("binance --symbols {symbols} {flags}"));
     exchange.apply(&cluster, keys);
     wait_redundant(&cluster, "");
@@ -90,6 +97,7 @@ fn record_binance(mut cluster: TestCluster, (symbols, flags): (u64, &str), keys:
     // As on the day before an outage at midnight, the filled trades were written after the period.
     let audit = exchange.audit(&cluster, &(from_ms..in_outage_ms), "jsonl.zst", 0);
     assert!(audit["missing_trades"] == 0 && audit["filled"] != 0 && audit["without_book"] == symbols, "{audit}");
+    exchange.name.clone()
 }
 
 #[test]
@@ -98,7 +106,13 @@ fn a_small_binance_is_exported_whole_within_its_weights() {
     let keys =
         [&QUICK[..], &[("twinfeed.market.symbols.per.connection", "8"), ("topic.creation.default.partitions", "3")]]
             .concat();
-    record_binance(TestCluster::start(3), (24, "--window 20"), &keys, OUTAGE);
+    let topic = record_binance(TestCluster::start(3), (24, "--window 20"), &keys, OUTAGE);
+    let records = records(Broker::shared().bootstrap(), &topic).unwrap();
+    let lists_numbers = |name: &str| {
+        let mut headers = records.iter().flat_map(|record| &record.headers);
+        headers.any(|(key, list)| key == name && String::from_utf8_lossy(list).contains("missing_numbers"))
+    };
+    assert_eq!(["tf.gap", "tf.gap.all"].map(lists_numbers), [false, true]);
 }
 
 #[test]

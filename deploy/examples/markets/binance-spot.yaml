@@ -33,6 +33,7 @@ config:
   twinfeed.dedup.mode: sequence
   twinfeed.dedup.sequence.field: /t
   twinfeed.dedup.sequence.by: /s
+  twinfeed.gap.numbers.per.symbol: true
 
   twinfeed.host.weight.per.minute: 6000
 

@@ -586,6 +586,13 @@ fn the_heartbeat_of_an_idle_stream_needs_a_gap_topic_and_a_valid_interval() {
     assert!(errors(&[(key, "1000")])[0].message.contains(gap_topic.0));
 }
 
+#[test]
+fn gaps_of_single_symbols_need_a_sequence_for_each_symbol() {
+    let key = "twinfeed.gap.numbers.per.symbol";
+    assert_eq!(errors(&[(key, "yes")])[0].key, key);
+    assert!(errors(&[(key, "true")])[0].message.contains("twinfeed.dedup.sequence.by"));
+}
+
 /// Messages read under one identity can never be matched with messages read under another.
 #[test]
 fn changing_the_identity_restarts_the_stream() {

@@ -12,6 +12,7 @@ pub const SYMBOLS_ITEMS: &str = "twinfeed.symbols.items";
 pub const SYMBOLS_PER_MESSAGE: &str = "twinfeed.symbols.per.message";
 pub const SYMBOLS_SILENCE_MS: &str = "twinfeed.symbols.silence.ms";
 pub(crate) const SYMBOL_KEY: &str = "twinfeed.symbol.key";
+pub(crate) const NUMBERS_PER_SYMBOL: &str = "twinfeed.gap.numbers.per.symbol";
 /// The key in which `wsctl` names a connector's market.
 #[doc(hidden)]
 pub const MARKET: &str = "wsctl.market";
@@ -27,6 +28,14 @@ pub(super) const SYMBOL_TABLE: &[Key] = &[
         KeyKind::Text,
         "JSON pointer to the symbol in a message, such as /data/s. It is compared with twinfeed.symbols regardless of case.",
     )
+    .low(),
+    Key::new(
+        NUMBERS_PER_SYMBOL,
+        KeyKind::Flag,
+        "Whether missing sequence numbers are a gap of their symbols only. Only those symbols' books are fetched again then, and records \
+         list the gap in the header tf.gap.all but not in tf.gap. It needs twinfeed.dedup.sequence.by.",
+    )
+    .or("false")
     .low(),
     Key::new(
         SYMBOL_KEY,

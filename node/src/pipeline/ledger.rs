@@ -31,6 +31,9 @@ impl TopicLedger {
         if !self.gaps.is_current(epoch, batch.gap_count) {
             Arc::make_mut(&mut self.gaps).add(epoch, batch.gap_count, &batch.new_gaps);
         }
+        if self.gaps.symbol_gaps != batch.symbol_gaps {
+            Arc::make_mut(&mut self.gaps).symbol_gaps = batch.symbol_gaps;
+        }
         may_carry.then(|| StreamLedger {
             complete_through_ms: batch.complete_through_ms,
             gap_count: batch.gap_count,

@@ -177,6 +177,7 @@ fn stream(settings: &Settings, state: &State, role: &RoleSpec, name: &str, spec:
             buffer_bytes_max: usize::try_from(spec.buffer_bytes_max).unwrap_or(usize::MAX),
             when_full: spec.when_full,
             tells_gaps: spec.records.gap_topic.is_some(),
+            symbol_gaps: policy.symbol_gaps,
             has_history: true,
             partitions: None,
             description,

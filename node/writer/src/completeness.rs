@@ -41,6 +41,23 @@ impl GapCause {
     }
 }
 
+/// Says which gaps concern only single symbols. The others get no new snapshot then, so a consumer must keep their books.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum SymbolGaps {
+    #[default]
+    WithoutNumbers,
+    /// Also a hole in the sequence numbers does: `twinfeed.gap.numbers.per.symbol`.
+    WithNumbers,
+}
+
+impl SymbolGaps {
+    pub fn contains(self, cause: GapCause) -> bool {
+        matches!(cause, GapCause::SymbolRefused | GapCause::MissingUpdates)
+            || cause == GapCause::MissingNumbers && self == Self::WithNumbers
+    }
+}
+
 /// A period in which messages may be missing, in Unix milliseconds. Persisted in records: never rename a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -78,4 +95,6 @@ pub struct BatchCompleteness {
     pub gap_count: u32,
     /// The entries that no committed transaction has carried yet.
     pub new_gaps: Vec<ReportedGap>,
+    #[doc(hidden)]
+    pub symbol_gaps: SymbolGaps,
 }

@@ -123,7 +123,7 @@ impl StreamReporter {
             },
             initial_counters: tally,
             events: Vec::new(),
-            gaps: GapLog::default(),
+            gaps: GapLog::new(settings.symbol_gaps),
             new_gaps: Vec::new(),
             clock: KafkaClock::default(),
             quantiles_at_ms: 0,
@@ -156,6 +156,7 @@ impl StreamReporter {
         self.report.redundant = false;
         self.report.covered = false;
         self.connector.clone_from(&settings.connector);
+        self.gaps.symbol_gaps = settings.symbol_gaps;
         self.report.revision = settings.revision;
         for tally in [&mut self.report.tally, &mut self.initial_counters] {
             tally.connector = settings.connector.as_str().into();
@@ -201,7 +202,7 @@ impl StreamReporter {
                 ..WriterReport::default()
             };
             if role == Role::Standby {
-                self.gaps = GapLog::default();
+                self.gaps = GapLog::new(self.gaps.symbol_gaps);
                 self.new_gaps.clear();
             }
             self.gaps.begin_epoch();

@@ -52,6 +52,7 @@ pub struct StreamConfig {
     pub when_full: WhenFull,
     /// Gaps are also reported to the topic's consumers, as notice records.
     pub tells_gaps: bool,
+    pub symbol_gaps: crate::completeness::SymbolGaps,
     /// The caller keeps the stream's history in a checkpoint topic, and names the partitions for it.
     pub has_history: bool,
     pub partitions: Option<PartitionNames>,

@@ -192,6 +192,8 @@ impl WriterStream {
     pub(crate) fn revise(&mut self, settings: StreamConfig, now: Now) {
         self.reporter.set_feeds(settings.feeds);
         self.reporter.revise(settings.revision);
+        self.reporter.gaps.symbol_gaps = settings.symbol_gaps;
+        self.settings.symbol_gaps = settings.symbol_gaps;
         let is_new = self.settings.revision != settings.revision;
         let StreamConfig { feeds, revision, partitions, description, event_times, archive, books, refresh, .. } =
             settings;

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
-use twinfeed_writer::completeness::{GapCause, ReportedGap};
+use twinfeed_writer::completeness::{GapCause, ReportedGap, SymbolGaps};
 
 /// Key of the header that lists gaps. Persisted in records: never rename.
-pub const GAP_HEADER: &str = "tf.gap";
+pub(crate) const GAP_HEADER: &str = "tf.gap";
+/// Key of the header that also lists the gaps of single symbols, if there are any. Persisted in records: never rename.
+pub(crate) const ALL_GAPS_HEADER: &str = "tf.gap.all";
 /// Maximum number of entries in the log, and so in one header, which then has about 6 kB.
 const ENTRIES_MAX: usize = 64;
 /// Maximum number of partitions of time-based topics to remember. One that is forgotten gets all gaps again.
@@ -52,6 +54,8 @@ pub struct GapLog {
     count_in_epoch: u32,
     /// For each partition, `total` at the time of its last committed record.
     written: BTreeMap<i32, u64>,
+    #[doc(hidden)]
+    pub symbol_gaps: SymbolGaps,
 }
 
 impl GapLog {

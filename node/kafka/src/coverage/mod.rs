@@ -12,10 +12,8 @@ mod table;
 
 pub use crate::deprecated::coverage::*;
 pub(crate) use evidence::{Evidence, baseline};
-#[doc(hidden)]
-pub use gap_log::GAP_HEADER;
-pub(crate) use gap_log::GapEntry;
 pub use gap_log::GapLog;
+pub(crate) use gap_log::{ALL_GAPS_HEADER, GAP_HEADER, GapEntry};
 pub use search::LOOK_BACK_MS;
 pub(crate) use search::{LedgerRecord, PartitionHistory, SHORT_RANGE_OFFSETS, search};
 pub use table::PeriodState;

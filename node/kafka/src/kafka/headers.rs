@@ -9,6 +9,8 @@ use rdkafka::{
     types::RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR,
 };
 
+use crate::coverage::{ALL_GAPS_HEADER, GAP_HEADER};
+
 /// A header's name, and its value unless that is null.
 type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
@@ -20,6 +22,12 @@ pub(crate) fn headers<'a>(message: &'a BorrowedMessage<'_>) -> impl Iterator<Ite
 #[doc(hidden)]
 pub fn last_header<'a>(message: &'a BorrowedMessage<'_>, key: &str) -> Option<&'a [u8]> {
     headers(message).filter(|(name, _)| *name == key.as_bytes()).last()?.1
+}
+
+/// Returns the JSON list of all gaps before a record, including those of single symbols.
+#[doc(hidden)]
+pub fn gap_list<'a>(message: &'a BorrowedMessage<'_>) -> Option<&'a [u8]> {
+    last_header(message, ALL_GAPS_HEADER).or_else(|| last_header(message, GAP_HEADER))
 }
 
 #[allow(unsafe_code, reason = "rdkafka panics at a header name that is not UTF-8")]

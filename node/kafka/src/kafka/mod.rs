@@ -43,7 +43,7 @@ pub use connection::keep_openssl_at_exit;
 pub use dry_run::{default_value, dry_run};
 pub use error::{Error, Retry, WriteError};
 #[doc(hidden)]
-pub use headers::last_header;
+pub use headers::{gap_list, last_header};
 pub use metadata::{SharedTopicClients, TopicCreation};
 pub use options::Options;
 pub use overrides::{Overrides, overrides};

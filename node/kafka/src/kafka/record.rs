@@ -14,7 +14,9 @@ const VERSION: u8 = 2;
 /// The version of a header with [`LedgerFields`].
 const LEDGER_HEADER_VERSION: u8 = 3;
 /// The bit of the flags that marks a partition's first record after a gap.
-const AFTER_GAP_FLAG: u8 = 1;
+pub(crate) const AFTER_GAP_FLAG: u8 = 1;
+/// The same for a gap of single symbols.
+pub(crate) const AFTER_SYMBOL_GAP_FLAG: u8 = 2;
 /// The `stream` of a version 1 header, which has no such field.
 pub(crate) const NO_STREAM: u64 = 0;
 /// Length of a version 2 header in bytes.
@@ -55,8 +57,8 @@ pub(crate) struct LedgerFields {
     /// The highest sequence among the stream's records in the transaction. Filtered messages do not count.
     pub(crate) last_sequence: u64,
     pub(crate) gap_count: u32,
-    /// This is the stream's first record in its partition since a gap was reported.
-    pub(crate) is_after_gap: bool,
+    /// It is 0 unless this is the stream's first record in its partition since a gap was reported.
+    pub(crate) gap_flags: u8,
 }
 
 impl LedgerFields {
@@ -68,7 +70,7 @@ impl LedgerFields {
         bytes[82..90].copy_from_slice(&self.complete_through_ms.to_be_bytes());
         bytes[90..98].copy_from_slice(&self.last_sequence.to_be_bytes());
         bytes[98..102].copy_from_slice(&self.gap_count.to_be_bytes());
-        bytes[102] = if self.is_after_gap { AFTER_GAP_FLAG } else { 0 };
+        bytes[102] = self.gap_flags;
         bytes
     }
 
@@ -79,7 +81,7 @@ impl LedgerFields {
             complete_through_ms: u64::from_be_bytes(take(&mut rest)?),
             last_sequence: u64::from_be_bytes(take(&mut rest)?),
             gap_count: u32::from_be_bytes(take(&mut rest)?),
-            is_after_gap: u8::from_be_bytes(take(&mut rest)?) & AFTER_GAP_FLAG != 0,
+            gap_flags: u8::from_be_bytes(take(&mut rest)?) & (AFTER_GAP_FLAG | AFTER_SYMBOL_GAP_FLAG),
         })
     }
 }
@@ -236,7 +238,7 @@ mod tests {
             complete_through_ms: 0xb1b2_b3b4_b5b6_b7b8,
             last_sequence: 0xc1c2_c3c4_c5c6_c7c8,
             gap_count: 0xd1d2_d3d4,
-            is_after_gap: true,
+            gap_flags: AFTER_GAP_FLAG,
         };
         let header = fields.encode(&STAMP);
         let appended: String = header[STAMP_BYTES..].iter().map(|byte| format!("{byte:02x}")).collect();

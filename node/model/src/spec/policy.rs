@@ -3,11 +3,13 @@
 
 use std::time::Duration;
 
+use twinfeed_writer::completeness::SymbolGaps;
+
 use super::{ConfigReader, RecordSpec, TopicSpec};
 use crate::{
     connector::Config,
     spec_keys as keys,
-    symbol_keys::{SYMBOL_FIELD, SYMBOL_KEY},
+    symbol_keys::{NUMBERS_PER_SYMBOL, SYMBOL_FIELD, SYMBOL_KEY},
 };
 
 /// Where records without a key go: `twinfeed.partition`.
@@ -45,14 +47,18 @@ pub struct RecordPolicy {
     pub heartbeat_interval: Option<Duration>,
     #[doc(hidden)]
     pub keys_by_symbol: bool,
+    #[doc(hidden)]
+    pub symbol_gaps: SymbolGaps,
 }
 
 impl RecordPolicy {
     /// Reads the policy from a valid configuration.
     pub fn of(config: &Config) -> Self {
         let value = |key| config.get(key).map(|value| value.trim());
+        let flag = |key| value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         Self {
-            keys_by_symbol: value(SYMBOL_KEY).is_some_and(|value| value.eq_ignore_ascii_case("true")),
+            keys_by_symbol: flag(SYMBOL_KEY),
+            symbol_gaps: if flag(NUMBERS_PER_SYMBOL) { SymbolGaps::WithNumbers } else { SymbolGaps::WithoutNumbers },
             partition: value(keys::PARTITION).and_then(PartitionChoice::parse),
             stops_at_oversize: value(keys::ERRORS_TOLERANCE).is_some_and(|value| value.eq_ignore_ascii_case("none")),
             heartbeat_interval: value(keys::GAP_HEARTBEAT_MS).and_then(|ms| ms.parse().ok()).map(Duration::from_millis),
@@ -74,6 +80,12 @@ impl ConfigReader<'_> {
         self.number(keys::GAP_HEARTBEAT_MS);
         if !self.is_given(keys::GAP_TOPIC) {
             self.lacks(keys::GAP_HEARTBEAT_MS, keys::GAP_TOPIC);
+        }
+    }
+
+    pub(super) fn check_symbol_gaps(&mut self) {
+        if self.flag(NUMBERS_PER_SYMBOL) {
+            self.needs(keys::DEDUP_SEQUENCE_BY, &[NUMBERS_PER_SYMBOL]);
         }
     }
 

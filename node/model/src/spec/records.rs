@@ -96,6 +96,7 @@ impl ConfigReader<'_> {
         spec.gap_topic = self.side_topic(keys::GAP_TOPIC, |name| conflict_with_records(name, &spec, topic));
         spec.other_topics.extend(spec.gap_topic.clone());
         self.check_heartbeat();
+        self.check_symbol_gaps();
         spec
     }
 

@@ -9,14 +9,11 @@ use std::{
 use anyhow::Result;
 use rdkafka::{Message as _, message::BorrowedMessage};
 use serde_json::json;
-use twinfeed_kafka::{
-    coverage::GAP_HEADER,
-    kafka::{last_header, record::cluster_tag},
-};
+use twinfeed_kafka::kafka::{gap_list, record::cluster_tag};
 use twinfeed_model::ids::ClusterId;
 use twinfeed_runtime::clock::wall_ms;
 use twinfeed_writer::{
-    completeness::{GapCause, ReportedGap},
+    completeness::{ReportedGap, SymbolGaps},
     history::{GapRecord, HistoryRecord, Intervals},
 };
 
@@ -158,14 +155,11 @@ impl Follower<'_> {
             }
         }
         let place = (stamp.stream, message.partition());
-        let gaps =
-            last_header(message, GAP_HEADER).and_then(|list| serde_json::from_slice::<Vec<ReportedGap>>(list).ok());
+        let gaps = gap_list(message).and_then(|list| serde_json::from_slice::<Vec<ReportedGap>>(list).ok());
         for gap in gaps.unwrap_or_default().into_iter().filter(|gap| gap.to_ms >= self.args.from.unwrap_or(0)) {
             self.print_gap(stamp.stream, &gap.record())?;
-            // The header does not say which symbols these concern, and the others get no new snapshot.
-            let is_partial =
-                matches!(gap.cause, GapCause::MissingNumbers | GapCause::MissingUpdates | GapCause::SymbolRefused);
-            if !gap.filled && !is_partial {
+            // The header does not say which symbols the other causes concern.
+            if !gap.filled && !SymbolGaps::WithNumbers.contains(gap.cause) {
                 let (end_ms, symbols) = self.resumed.entry(place).or_default();
                 // An entry may be repeated, or extend the last one.
                 symbols.retain(|_| gap.from_ms <= *end_ms);

@@ -378,6 +378,7 @@ impl From<StreamSettings> for StreamConfig {
             buffer_bytes_max: settings.buffer_bytes_max,
             when_full: settings.when_full,
             tells_gaps: settings.tells_gaps,
+            symbol_gaps: Default::default(),
             has_history: false,
             partitions: None,
             symbols: Vec::new(),

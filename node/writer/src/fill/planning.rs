@@ -209,6 +209,7 @@ pub(super) mod tests {
             buffer_bytes_max: 1,
             when_full: Default::default(),
             tells_gaps: false,
+            symbol_gaps: Default::default(),
             has_history: false,
             partitions: None,
             symbols: vec!["AAA".into()],

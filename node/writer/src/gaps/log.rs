@@ -1,6 +1,6 @@
 //! The entries of the header `tf.gap`: those that no committed record carries yet, and those that are still to be withdrawn.
 
-use crate::completeness::{BatchCompleteness, GapCause, ReportedGap};
+use crate::completeness::{BatchCompleteness, GapCause, ReportedGap, SymbolGaps};
 
 /// Maximum number of entries. Further gaps widen the last one.
 const ENTRIES_MAX: usize = 64;
@@ -21,15 +21,26 @@ pub(crate) struct GapLog {
     revision: u64,
     /// The gaps that committed records list and do not withdraw.
     flagged: Vec<ReportedGap>,
+    /// The latest end of the gaps that new snapshots must follow, since [`Self::take_snapshots_due`].
+    snapshots_due_after_ms: Option<u64>,
+    pub(crate) symbol_gaps: SymbolGaps,
 }
 
 impl GapLog {
+    pub(crate) fn new(symbol_gaps: SymbolGaps) -> Self {
+        Self { symbol_gaps, ..Self::default() }
+    }
+
     /// Adds a gap that follows the record with this sequence; with 0, the next record carries it.
     pub(crate) fn add(&mut self, gap: ReportedGap, after_sequence: u64) {
         self.revision += 1;
         if matches!(gap.cause, GapCause::BufferFull | GapCause::SpillDamaged | GapCause::RecordRejected) {
             // The lost records may be those that filled a gap.
             self.entries.extract_if(self.sent.., |(_, entry)| entry.filled).for_each(drop);
+        }
+        // A rejected record may be a snapshot, and then the next one would be rejected too.
+        if !gap.filled && !self.symbol_gaps.contains(gap.cause) && gap.cause != GapCause::RecordRejected {
+            self.snapshots_due_after_ms = self.snapshots_due_after_ms.max(Some(gap.to_ms));
         }
         let is_full = self.entries.len() >= ENTRIES_MAX;
         // Messages are dropped and rejected one at a time.
@@ -45,9 +56,17 @@ impl GapLog {
                 last.from_ms = last.from_ms.min(gap.from_ms);
                 last.to_ms = last.to_ms.max(gap.to_ms);
                 last.filled &= gap.filled;
+                if self.symbol_gaps.contains(last.cause) {
+                    last.cause = gap.cause;
+                }
             }
             None => self.entries.push((after_sequence, gap)),
         }
+    }
+
+    /// Returns the Unix time after which all symbols need new snapshots, if a consumer discards its books at a new entry.
+    pub(crate) fn take_snapshots_due(&mut self) -> Option<u64> {
+        self.snapshots_due_after_ms.take()
     }
 
     /// Withdraws a gap, in the transaction of the record that follows this sequence. Without space, the gap stays open.
@@ -102,6 +121,7 @@ impl GapLog {
             complete_through_ms: self.bound(complete_through_ms),
             gap_count: self.committed.saturating_add(self.sent as u32),
             new_gaps: self.unwritten().take(self.sent).collect(),
+            symbol_gaps: self.symbol_gaps,
         };
     }
 
@@ -167,7 +187,7 @@ mod tests {
 
         let mut write = |last_sequence: u64, is_committed: bool| {
             log.send(last_sequence, 500);
-            let BatchCompleteness { complete_through_ms, gap_count, new_gaps } = log.batch().clone();
+            let BatchCompleteness { complete_through_ms, gap_count, new_gaps, .. } = log.batch().clone();
             if is_committed {
                 log.committed();
             }
@@ -177,6 +197,28 @@ mod tests {
         assert_eq!(write(9, false), (100, 1, vec![gap]));
         assert_eq!(write(9, true), (100, 1, vec![gap]), "an aborted transaction is repeated");
         assert_eq!(write(12, true), (500, 1, vec![]));
+    }
+
+    #[test]
+    fn a_gap_of_the_whole_stream_makes_snapshots_due_even_in_a_log_that_is_full_of_gaps_of_symbols() {
+        let mut log = GapLog::default();
+        for from_ms in (0..1_000).step_by(10) {
+            log.add(ReportedGap::new(from_ms, from_ms + 1, GapCause::SymbolRefused), 0);
+        }
+        assert_eq!(log.take_snapshots_due(), None);
+        log.add(ReportedGap::new(2_000, 3_000, GapCause::NotSubscribed), 0);
+        assert_eq!([log.take_snapshots_due(), log.take_snapshots_due()], [Some(3_000), None]);
+        assert_eq!(log.unwritten().last().map(|gap| (gap.to_ms, gap.cause)), Some((3_000, GapCause::NotSubscribed)));
+    }
+
+    #[test]
+    fn missing_numbers_make_all_snapshots_due_unless_they_concern_only_their_symbols() {
+        let due = [SymbolGaps::default(), SymbolGaps::WithNumbers].map(|symbol_gaps| {
+            let mut log = GapLog::new(symbol_gaps);
+            log.add(ReportedGap::new(1, 2, GapCause::MissingNumbers), 0);
+            log.take_snapshots_due()
+        });
+        assert_eq!(due, [Some(2), None]);
     }
 
     #[test]

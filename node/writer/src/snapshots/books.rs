@@ -163,6 +163,12 @@ impl Books {
         self.symbols.keys().cloned().collect::<Vec<_>>().iter().for_each(|key| self.invalidate(key));
     }
 
+    /// Makes all books due, after those that are not valid.
+    pub(crate) fn refresh_all(&mut self) {
+        self.symbols.keys().cloned().collect::<Vec<_>>().iter().for_each(|key| self.want(key, 1));
+        self.handover_due_ms = Some(0);
+    }
+
     /// Returns the symbols whose books a gap concerns.
     fn concerned(&self, gap: &GapRecord) -> Vec<String> {
         let named: Vec<String> = gap.symbols.iter().map(|symbol| symbol.to_lowercase()).collect();

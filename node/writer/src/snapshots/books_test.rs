@@ -295,6 +295,16 @@ fn a_successor_fetches_only_the_books_that_are_not_known_to_be_valid() {
 }
 
 #[test]
+fn a_refresh_of_all_books_leaves_them_valid_and_follows_the_missing_ones() {
+    let mut market = Market::subscribed("A,B,C");
+    market.serve(5);
+    market.read("c9-9");
+    market.books.refresh_all();
+    assert_eq!(market.books.status().missing, 1);
+    assert_eq!(market.serve(9), "CAB");
+}
+
+#[test]
 fn a_missing_book_is_urgent_and_a_refresh_is_not() {
     let mut market = Market::with_limits("A", 60, 60_000);
     market.serve(5);

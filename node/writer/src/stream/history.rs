@@ -160,6 +160,9 @@ impl WriterStream {
             owner.recorder.gaps.add(gap, before);
             self.history.status_ms = 0;
         }
+        if let Some(after_ms) = self.reporter.gaps.take_snapshots_due() {
+            self.holds.refresh_all(after_ms);
+        }
     }
 
     pub(super) fn note_committed(&mut self, records: &[OutRecord], now: Now) {

@@ -15,7 +15,7 @@ use twinfeed_dedup::Side;
 use super::{WriterStream, phase::StreamPhase};
 use crate::{
     NodeId,
-    completeness::GapCause,
+    completeness::SymbolGaps,
     fill::FetchError,
     frame::{Frame, SubscriptionEvent},
     history::GapRecord,
@@ -86,13 +86,16 @@ impl Holds {
         }
     }
 
-    /// Makes new books or snapshots due, because a consumer discards its books at each report of a gap.
+    /// Makes the books or snapshots due that a gap has made invalid.
     pub(super) fn gap_found(&mut self, gap: &GapRecord) {
         self.books.iter_mut().for_each(|books| books.gap_found(gap));
-        // The rejected record may be a snapshot, and then the next one would be rejected too.
-        if gap.cause != GapCause::RecordRejected {
-            self.gap_end_ms = self.gap_end_ms.max(Some(gap.to_ms));
-        }
+        self.gap_end_ms = self.gap_end_ms.max(SymbolGaps::WithNumbers.contains(gap.cause).then_some(gap.to_ms));
+    }
+
+    /// Makes all books or snapshots due, because a consumer discards them at every entry of `tf.gap`, even a repeated one.
+    pub(super) fn refresh_all(&mut self, gap_end_ms: u64) {
+        self.books.iter_mut().for_each(|books| books.refresh_all());
+        self.gap_end_ms = self.gap_end_ms.max(Some(gap_end_ms));
     }
 
     /// Returns since when traffic has been held back.

@@ -151,6 +151,7 @@ impl Plan {
             buffer_bytes_max: self.buffer_bytes_max,
             when_full: WhenFull::DropOldest,
             tells_gaps: false,
+            symbol_gaps: Default::default(),
             has_history: true,
             partitions: Some(PartitionNames::new(|partition| Some((TOPIC.to_owned(), partition)))),
             symbols: NAMES[..self.symbols.len()].iter().map(|name| (*name).into()).collect(),

@@ -619,6 +619,7 @@ fn settings(actor: Actor, stream: StreamNo, since: u64, setup: &WriterSetup) -> 
         buffer_bytes_max: setup.buffer_bytes_max,
         when_full: twinfeed_writer::WhenFull::DropOldest,
         tells_gaps: false,
+        symbol_gaps: Default::default(),
         has_history: false,
         partitions: None,
         symbols: Vec::new(),

@@ -168,6 +168,7 @@ impl Cluster {
             buffer_bytes_max: 1 << 28,
             when_full: WhenFull::DropOldest,
             tells_gaps: false,
+            symbol_gaps: Default::default(),
             has_history: false,
             partitions: None,
             symbols: Vec::new(),

@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use twinfeed_writer::record::Converted;
+use twinfeed_writer::{completeness::SymbolGaps, record::Converted};
 
 use super::batch::Batch;
 use crate::{
-    coverage::{GAP_HEADER, GapEntry, GapLog},
-    kafka::record::{LedgerFields, OutRecord},
+    coverage::{ALL_GAPS_HEADER, GAP_HEADER, GapEntry, GapLog},
+    kafka::record::{AFTER_GAP_FLAG, AFTER_SYMBOL_GAP_FLAG, LedgerFields, OutRecord},
 };
 
 /// What the records of one stream in a write say about its completeness.
@@ -33,7 +33,7 @@ impl StreamLedger {
             if !unwritten_entries.is_empty()
                 && let Some(first) = Arc::make_mut(&mut batch.records).first_mut()
             {
-                let listing = with_gaps(first, &unwritten_entries);
+                let listing = with_gaps(first, &unwritten_entries, self.gaps.symbol_gaps);
                 // The list must not cost the message. The flag and the count still show the gap.
                 if listing.bytes() <= bytes_max(&batch.target.topic) {
                     *first = listing;
@@ -43,18 +43,28 @@ impl StreamLedger {
                 complete_through_ms: self.complete_through_ms,
                 last_sequence,
                 gap_count: self.gap_count,
-                is_after_gap: !unwritten_entries.is_empty(),
+                gap_flags: unwritten_entries.iter().fold(0, |flags, entry| flags | flag(entry, self.gaps.symbol_gaps)),
             });
         }
         fields
     }
 }
 
-fn with_gaps(record: &OutRecord, gaps: &[GapEntry]) -> OutRecord {
-    let text = serde_json::to_vec(gaps).expect("an entry holds only numbers and names");
+fn flag(entry: &GapEntry, symbol_gaps: SymbolGaps) -> u8 {
+    if symbol_gaps.contains(entry.gap.cause) { AFTER_SYMBOL_GAP_FLAG } else { AFTER_GAP_FLAG }
+}
+
+/// A consumer discards all its books at an entry of `tf.gap`, so that header leaves out the gaps of single symbols.
+fn with_gaps(record: &OutRecord, gaps: &[GapEntry], symbol_gaps: SymbolGaps) -> OutRecord {
+    let header = |key: &str, entries: &[GapEntry]| {
+        (key.into(), Some(serde_json::to_vec(entries).expect("an entry holds only numbers and names").into()))
+    };
+    let of_stream: Vec<GapEntry> =
+        gaps.iter().copied().filter(|entry| flag(entry, symbol_gaps) == AFTER_GAP_FLAG).collect();
     let unchanged = || Box::new(Converted { accounts_from: record.sequence, ..Converted::default() });
     let mut converted = record.converted.clone().unwrap_or_else(unchanged);
-    converted.headers.push((GAP_HEADER.into(), Some(text.into())));
+    converted.headers.extend((!of_stream.is_empty()).then(|| header(GAP_HEADER, &of_stream)));
+    converted.headers.extend((of_stream.len() < gaps.len()).then(|| header(ALL_GAPS_HEADER, gaps)));
     OutRecord { converted: Some(converted), ..record.clone() }
 }
 
@@ -98,8 +108,8 @@ mod tests {
     fn only_the_first_record_of_an_untold_partition_lists_the_gap() {
         let mut batches = [batch(0, &[4, 8]), batch(1, &[5, 6])];
         let fields = ledger().add_to(&mut batches, |_| 1_000);
-        let known = LedgerFields { complete_through_ms: 30, last_sequence: 8, gap_count: 1, is_after_gap: false };
-        assert_eq!(fields, [known, LedgerFields { is_after_gap: true, ..known }]);
+        let known = LedgerFields { complete_through_ms: 30, last_sequence: 8, gap_count: 1, gap_flags: 0 };
+        assert_eq!(fields, [known, LedgerFields { gap_flags: 1, ..known }]);
 
         let records: Vec<&OutRecord> = batches.iter().flat_map(|batch| batch.records.iter()).collect();
         let has_list: Vec<bool> = records.iter().map(|record| record.converted.is_some()).collect();
@@ -113,10 +123,28 @@ mod tests {
     }
 
     #[test]
+    fn a_gap_of_single_symbols_has_a_flag_and_a_header_of_its_own() {
+        let mut ledger = ledger();
+        Arc::make_mut(&mut ledger.gaps).add(7, 2, &[ReportedGap::new(30, 40, GapCause::SymbolRefused)]);
+        let mut batches = [batch(0, &[4]), batch(1, &[5])];
+        let fields = ledger.add_to(&mut batches, |_| 1_000);
+        assert_eq!([fields[0].gap_flags, fields[1].gap_flags], [2, 3]);
+
+        let stream = r#"{"from_ms":10,"to_ms":20,"cause":"buffer_full"}"#;
+        let symbol = r#"{"from_ms":30,"to_ms":40,"cause":"symbol_refused"}"#;
+        let header = |key: &str, entries: &[&str]| {
+            (Arc::<str>::from(key), Some(bytes::Bytes::from(format!("[{}]", entries.join(",")))))
+        };
+        let [first, second] = batches.map(|batch| batch.records[0].converted.clone().unwrap().headers);
+        assert_eq!(first, [header("tf.gap.all", &[symbol])]);
+        assert_eq!(second, [header("tf.gap", &[stream]), header("tf.gap.all", &[stream, symbol])]);
+    }
+
+    #[test]
     fn a_record_at_the_size_limit_gets_the_flag_without_the_list() {
         let mut batches = [batch(1, &[5])];
         let fields = ledger().add_to(&mut batches, |_| "message".len());
-        assert!(fields[0].is_after_gap);
+        assert_eq!(fields[0].gap_flags, 1);
         assert_eq!(batches[0].records, batch(1, &[5]).records);
     }
 }

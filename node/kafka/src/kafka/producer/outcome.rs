@@ -103,7 +103,7 @@ pub(super) fn losses<'a>(batches: &'a [Batch], written: &'a Written) -> impl Ite
 /// Returns the first record of each batch that follows a gap.
 pub(super) fn flagged(write: &PreparedWrite, ledgers: &Ledgers, written: &Written) -> Vec<FlaggedRecord> {
     let batches = write.batches.iter().zip(&write.ledger_fields).zip(&written.spans);
-    let after_gaps = batches.filter(|((_, fields), _)| fields.is_some_and(|fields| fields.is_after_gap));
+    let after_gaps = batches.filter(|((_, fields), _)| fields.is_some_and(|fields| fields.gap_flags != 0));
     let flagged = after_gaps.filter_map(|((Batch { target, .. }, _), span)| {
         let entries = ledgers.get(&target.stream)?.gaps.unwritten_entries(target.number());
         let entries = entries.iter().map(|entry| entry.gap).collect();

@@ -72,7 +72,7 @@ impl Transaction<'_> {
                     *position += 1;
                     // Only a batch's first record has the flag.
                     if let Some(fields) = fields {
-                        fields.is_after_gap = false;
+                        fields.gap_flags = 0;
                     }
                 }
             }

@@ -13,11 +13,11 @@ use twinfeed_writer::history::TopicOffsets;
 
 use super::{location::HistoryScope, reading::read_failure};
 use crate::{
-    coverage::{GAP_HEADER, LedgerRecord, PartitionHistory, SHORT_RANGE_OFFSETS, search},
+    coverage::{LedgerRecord, PartitionHistory, SHORT_RANGE_OFFSETS, search},
     kafka::{
         blocking::time_left,
         error::{Error, RequestTimer, reason, rejected},
-        headers::last_header,
+        headers::{gap_list, last_header},
         metadata::MetadataClient,
         options::Options,
         partition::{KafkaPartition, partitions_of},
@@ -306,9 +306,7 @@ impl<'a> HistoryReader<'a> {
 
     fn decode(&self, message: &BorrowedMessage<'_>) -> Option<LedgerRecord> {
         let stamp = self.stamp(message)?;
-        Some(ledger_record(message.offset(), &stamp, last_header(message, HEADER_KEY)?, || {
-            last_header(message, GAP_HEADER)
-        }))
+        Some(ledger_record(message.offset(), &stamp, last_header(message, HEADER_KEY)?, || gap_list(message)))
     }
 }
 
@@ -320,7 +318,7 @@ pub(crate) fn ledger_record<'a>(
     list: impl FnOnce() -> Option<&'a [u8]>,
 ) -> LedgerRecord {
     let fields = LedgerFields::decode(header);
-    let list = fields.filter(|fields| fields.is_after_gap).and_then(|_| list());
+    let list = fields.filter(|fields| fields.gap_flags != 0).and_then(|_| list());
     LedgerRecord {
         offset,
         epoch: stamp.epoch,
