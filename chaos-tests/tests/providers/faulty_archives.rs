@@ -108,7 +108,9 @@ fn a_gap_is_filled_although_the_archive_fails_is_late_or_limits_its_answers() {
     }
     let requests = refused_symbol.requests();
     let of_refused = requests.iter().filter(|target| parameter(target, "symbol") == REFUSED).count();
-    assert!(of_refused > REFUSALS && requests.len() - of_refused < 2 * (SYMBOLS - 1), "{requests:#?}");
+    // An outage just after the second connection has taken effect leaves two gaps, and each has a fill of its own.
+    let fills = cluster.events(&refused_symbol.name, "gap.filled").len().max(1);
+    assert!(of_refused > REFUSALS && requests.len() - of_refused < (fills + 1) * (SYMBOLS - 1), "{requests:#?}");
     let failures = cluster.events(&refused_symbol.name, "backfill.failed");
     assert!(
         failures.iter().any(|it| it.message.contains(REFUSED) && it.message.contains("Invalid symbol.")),
