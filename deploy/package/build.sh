@@ -19,6 +19,8 @@ source_commit() {
 # A release links the OpenSSL and zstd that Cargo.lock pins, statically, where `./dev` otherwise uses this machine's.
 set_up_release_build() {
   unset OPENSSL_LIB_DIR OPENSSL_INCLUDE_DIR OPENSSL_NO_VENDOR OPENSSL_STATIC ZSTD_SYS_USE_PKG_CONFIG
+  # Incremental compilation gives slower code.
+  export CARGO_INCREMENTAL=0
   TWINFEED_COMMIT=$(source_commit)
   export TWINFEED_COMMIT
 }
