@@ -132,7 +132,9 @@ impl Judge<'_> {
             Fetched::Window(window, answer) => {
                 let comparison = self.compare(symbol, part, window, answer);
                 comparison.missing.first()?;
-                if self.joins_exactly(part, &comparison) { stored_ms } else { window.from_ms }
+                // Pages can shift between requests, so a later one may have messages from before the join.
+                let has_pages = answer.items.iter().any(|item| item.place.1 > 0);
+                if self.joins_exactly(part, &comparison) && !has_pages { stored_ms } else { window.from_ms }
             }
         };
         Some(from_ms.min(stored_ms).saturating_sub(EARLY_ANSWER_MS))

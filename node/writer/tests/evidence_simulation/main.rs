@@ -68,6 +68,7 @@ fn the_seeds_that_have_exposed_a_defect_pass() {
         (Mode::Misbehaving, 19_897, "an answer ends before the last record that precedes the gap"),
         (Mode::Recovering, 9_423, "a divided request by cursor reaches to the present"),
         (Mode::Recovering, 23_421, "another fill writes lower numbers after the survey"),
+        (Mode::LosingEvidence, 3_298, "a page goes back to before the records that the one before has joined"),
         (Mode::WrongClocks, 301, "a gap is extended beyond a record whose time was ahead"),
         (Mode::WrongClocks, 712, "the records around missing numbers have the times of two clocks"),
         (Mode::WrongClocks, 1_840, "a standby's record from before a refusal has a time after it"),
