@@ -41,13 +41,14 @@ impl GapCause {
     }
 }
 
-/// Says which gaps concern only single symbols. The others get no new snapshot then, so a consumer must keep their books.
+/// The gaps that concern only single symbols. After such a gap the other symbols get no new snapshot, so a consumer keeps their books.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum SymbolGaps {
+    /// Refused symbols and missing book updates.
     #[default]
     WithoutNumbers,
-    /// Also a hole in the sequence numbers does: `twinfeed.gap.numbers.per.symbol`.
+    /// Those and missing sequence numbers, as `twinfeed.gap.numbers.per.symbol` selects.
     WithNumbers,
 }
 

@@ -163,7 +163,7 @@ impl Books {
         self.symbols.keys().cloned().collect::<Vec<_>>().iter().for_each(|key| self.invalidate(key));
     }
 
-    /// Makes all books due, after those that are not valid.
+    /// Makes all books due. Their due time of 1 puts them behind the invalid books, which are due at 0.
     pub(crate) fn refresh_all(&mut self) {
         self.symbols.keys().cloned().collect::<Vec<_>>().iter().for_each(|key| self.want(key, 1));
         self.handover_due_ms = Some(0);
