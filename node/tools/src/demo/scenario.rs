@@ -52,11 +52,12 @@ pub(super) async fn run(args: Args) -> Result<bool, Error> {
     let verifying = verify::verify(&verify_args, std::future::pending());
     let playing = async {
         demo.start_cluster().await?;
+        let (calm, created) = (Duration::from_secs(args.calm), Instant::now());
         demo.create_connector(&feed, &topic).await?;
-        demo.calm(Duration::from_secs(args.calm)).await?;
+        demo.calm(created, calm).await;
         for kill in 1..=args.kills {
-            demo.kill_owner(kill, args.kills).await?;
-            demo.calm(Duration::from_secs(args.calm)).await?;
+            let resumed = demo.kill_owner(kill, args.kills).await?;
+            demo.calm(resumed, calm).await;
         }
         demo.screen.print_line("the feed ends; the verifier reads the rest");
         feed.finish();
@@ -159,19 +160,18 @@ impl DemoCluster {
         Ok(())
     }
 
-    /// Shows the status while traffic flows undisturbed for `time`.
-    async fn calm(&mut self, time: Duration) -> Result<(), Error> {
-        let until = Instant::now() + time;
-        while Instant::now() < until {
+    /// Shows the status until traffic has flowed undisturbed for `time`, which includes the wait for redundancy.
+    async fn calm(&mut self, since: Instant, time: Duration) {
+        while since.elapsed() < time {
             if let Some(status) = self.connector().await {
                 self.screen.status(&status);
             }
             sleep(POLL_INTERVAL * 4).await;
         }
-        Ok(())
     }
 
-    async fn kill_owner(&mut self, kill: u32, kills: u32) -> Result<(), Error> {
+    /// Waits until the stream is redundant again, and returns when its delivery resumed.
+    async fn kill_owner(&mut self, kill: u32, kills: u32) -> Result<Instant, Error> {
         let before = self.wait("a redundant stream", |s| !s.at_risk && delivers(s)).await?;
         let Some(victim) = self.nodes.iter().position(|node| node.name == before.owner) else {
             return Err(Error::Admin(format!("the owner {} is not a node of this demo", before.owner)));
@@ -187,13 +187,14 @@ impl DemoCluster {
             after.epoch,
             at.elapsed().as_millis()
         ));
+        let resumed = Instant::now();
         self.nodes[victim].start()?;
         let again = self.wait("redundancy after the takeover", |s| !s.at_risk && delivers(s)).await?;
         self.screen.print_line(&format!(
             "redundant again: {} is the standby; {} has been restarted",
             again.standby, self.nodes[victim].name
         ));
-        Ok(())
+        Ok(resumed)
     }
 
     async fn wait_cluster(&mut self) -> Result<GetStatusResponse, Error> {
