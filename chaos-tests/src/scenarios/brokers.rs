@@ -7,11 +7,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use rand::{Rng as _, rngs::StdRng};
+use rdkafka::{
+    ClientConfig,
+    producer::{BaseProducer, BaseRecord, Producer as _},
+};
 
 use crate::{
     fixture::{Fixture, FixtureOptions},
     harness::{
-        KafkaOptions,
+        KafkaOptions, create_topic,
         kafka_proxy::{Api, RequestFault},
         sleep_for, wait_for,
     },
@@ -74,6 +78,9 @@ impl Scenario for Brokers {
         }
         let back_since = Instant::now();
         wait_back(fixture)?;
+        if *self == Self::TooFew {
+            wake_coordinator(fixture.kafka.three()?.bootstrap(), &format!("other-{}", random.random::<u64>()))?;
+        }
         // Most of the silence is the brokers' own recovery time.
         let back_ms = back_since.elapsed().as_secs_f64() * 1_000.0;
         let longest = fixture.seen.figures.entry("brokers_back_ms_max".to_owned()).or_default();
@@ -122,6 +129,18 @@ fn wait_back(fixture: &mut Fixture) -> Result<()> {
     (0..3).try_for_each(|broker| brokers.wait_answer(broker))?;
     brokers.wait_members(3)?;
     wait_for("all replicas to be in sync", REACHED_MAX, || (brokers.in_sync_of(&topic)? == 3).then_some(()))
+}
+
+/// Commits another client's transaction to a new topic. If the coordinator has failed to record the end of a transaction for lack
+/// of replicas, it tries again only when it sends the next markers, or after the broker's `request.timeout.ms` of 30 s.
+fn wake_coordinator(bootstrap: &str, name: &str) -> Result<()> {
+    create_topic(bootstrap, name, &[("min.insync.replicas", "1")])?;
+    let producer: BaseProducer =
+        ClientConfig::new().set("bootstrap.servers", bootstrap).set("transactional.id", name).create()?;
+    producer.init_transactions(REACHED_MAX)?;
+    producer.begin_transaction()?;
+    producer.send(BaseRecord::<(), _>::to(name).payload(name)).map_err(|(error, _)| error)?;
+    Ok(producer.commit_transaction(REACHED_MAX)?)
 }
 
 fn roll(fixture: &mut Fixture) -> Result<()> {
