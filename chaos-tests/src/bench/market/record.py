@@ -1,5 +1,6 @@
 """Records all trades and books of the benchmark's venue in one topic, with cryptofeed and its Kafka back end."""
 
+import asyncio
 import importlib
 import sys
 from typing import Any
@@ -30,6 +31,8 @@ def main(websocket: str, http: str, bootstrap: str, topic: str, mode: str) -> No
         options |= {"linger_ms": 250, "max_batch_size": 1_000_000, "compression_type": "zstd"}
     callbacks = {"trades": kafka.TradeKafka(**options), "l2_book": kafka.BookKafka(**options)}
     handler = cryptofeed.FeedHandler()
+    # The handler has selected uvloop, which creates no event loop on demand.
+    asyncio.set_event_loop(asyncio.new_event_loop())
     handler.add_feed(venue(symbols=venue.symbols(), channels=list(callbacks), callbacks=callbacks))
     handler.run()
 
