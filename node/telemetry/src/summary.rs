@@ -200,7 +200,8 @@ fn log_all(summaries: &[StreamSummary]) {
         Some(worst) if with_problem > 0 => {
             format!("{with_problem} of {streams} streams have problems; the worst: {}", worst.problem)
         }
-        Some(_) => "all streams are healthy".to_owned(),
+        // A standby does not know whether its owner can write.
+        Some(_) => "no stream has a problem on this node".to_owned(),
     };
     tracing::info!(
         event = "node.summary",
