@@ -142,7 +142,7 @@ enum Command {
     },
     /// Compare throughput and latency with the older release in TWINFEED_BIN_TWINFEED_OLD.
     Compare {
-        /// Number of measurements per build. A pair takes about a minute.
+        /// Number of measurements per build. A pair takes about three minutes.
         #[arg(long, default_value_t = 7, value_parser = value_parser!(u16).range(1..))]
         pairs: u16,
         /// Compare idle nodes and many slow streams instead of one fast stream.

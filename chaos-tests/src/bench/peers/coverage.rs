@@ -55,7 +55,7 @@ pub fn run() -> Result<()> {
     let cluster = rig.cluster();
     let workload = Workload::start_on(cluster, rig.bootstrap(), MANY_STREAMS, MANY_STREAMS_TOPICS, RATE)?;
     workload.wait_until_healthy(TIMEOUT)?;
-    // Meanwhile the writers merge.
+    // The sample leaves out the checkpoints that the streams write at their start.
     sleep_for(CHECKPOINT_INTERVAL);
     let before = Subject::threads(cluster)?;
     sleep_for(CHECKPOINT_INTERVAL);

@@ -170,7 +170,7 @@ impl DemoCluster {
         }
     }
 
-    /// Waits until the stream is redundant again, and returns when its delivery resumed.
+    /// Waits until the stream is redundant again, and returns the time at which its delivery resumed.
     async fn kill_owner(&mut self, kill: u32, kills: u32) -> Result<Instant, Error> {
         let before = self.wait("a redundant stream", |s| !s.at_risk && delivers(s)).await?;
         let Some(victim) = self.nodes.iter().position(|node| node.name == before.owner) else {
