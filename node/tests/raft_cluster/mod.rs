@@ -6,4 +6,5 @@ mod agreement;
 mod large_entries;
 mod membership;
 mod recovery;
+mod stale_names;
 mod support;

@@ -235,6 +235,7 @@ impl Driver {
             }
         }
         if nodes.len() != records.len() + 1 {
+            records.iter().for_each(|record| member.peers.disconnect(&record.internal_address));
             return Progress::Blocked(
                 "two initial member addresses lead to the same node: correct the list".to_owned(),
             );

@@ -243,6 +243,7 @@ impl Member {
         self.peers.expect(&joiner.internal_address, &joiner.name);
         let answered = self.peers.adopt(&joiner.internal_address, request, ATTEMPT_TIMEOUT_MS).await?;
         if answered != joiner.id {
+            self.peers.disconnect(&joiner.internal_address);
             return Err(Status::failed_precondition(format!(
                 "another node answers at {}, the advertised address of `{}`",
                 joiner.internal_address, joiner.name

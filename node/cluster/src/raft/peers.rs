@@ -1,6 +1,9 @@
 //! Connections to other nodes, and the membership requests sent over them. Every call has a deadline.
 //!
 //! A frozen process keeps its TCP connections open and silent; only the deadlines detect that.
+//!
+//! A stale DNS answer can lead to another node, whose connection never breaks. Each node keeps sending hello requests to
+//! the others, so a connection is kept only while the expected node answers them.
 
 use std::{
     collections::HashMap,
@@ -45,6 +48,7 @@ pub struct Peers {
     state: watch::Receiver<Arc<State>>,
     channels: Arc<Mutex<HashMap<String, Channel>>>,
     joining_nodes: JoiningNodes,
+    names_at: NamesAt,
     dialer: Dialer,
     message_bytes_max: usize,
 }
@@ -56,10 +60,10 @@ impl Peers {
     pub(super) fn new(identity: Arc<IdentityStore>, state: watch::Receiver<Arc<State>>, options: &Options) -> Self {
         let joining_nodes = JoiningNodes::default();
         let names_at = names_at(state.clone(), options.initial_members.clone(), joining_nodes.clone());
-        let expected_peer = ExpectedPeer::Node { cluster: options.cluster_name.clone(), names_at };
+        let expected_peer = ExpectedPeer::Node { cluster: options.cluster_name.clone(), names_at: names_at.clone() };
         let dialer = Dialer::new(options.protection.clone(), expected_peer);
         let message_bytes_max = options.message_bytes_max;
-        Self { identity, state, channels: Arc::default(), joining_nodes, dialer, message_bytes_max }
+        Self { identity, state, channels: Arc::default(), joining_nodes, names_at, dialer, message_bytes_max }
     }
 
     /// Returns the dialer, which connects only to other nodes.
@@ -97,6 +101,11 @@ impl Peers {
         Ok(channel)
     }
 
+    /// Makes the next call resolve the address and connect again. Calls in progress keep their connection.
+    pub(super) fn disconnect(&self, address: &str) {
+        self.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(address);
+    }
+
     /// Returns a channel for one large message. It sends no pings, which would time out behind that message.
     pub(super) fn own_channel(&self, address: &str) -> Result<Channel, Status> {
         Ok(endpoint(address)?.connect_with_connector_lazy(self.dialer.connector()))
@@ -118,8 +127,7 @@ impl Peers {
                 Ok(_) => return ProbeResult::Refused,
                 Err(status) if is_refused(&status) => return ProbeResult::Refused,
                 Err(status) if status.code() == Code::DeadlineExceeded => return ProbeResult::Unanswered,
-                // The channel may not have noticed yet that its connection is broken, and would use it again.
-                Err(_) => drop(self.channels.lock().unwrap_or_else(PoisonError::into_inner).remove(address)),
+                Err(_) => {}
             }
         }
         ProbeResult::Unanswered
@@ -128,12 +136,41 @@ impl Peers {
     pub(super) async fn hello(&self, address: &str, deadline_ms: u64) -> Result<HelloResponse, Status> {
         let mut client = self.membership(address)?;
         let request = HelloRequest { envelope: Some(self.envelope(0)) };
-        within(deadline_ms, async move { client.hello(request).await }).await
+        let hello = self.call(address, deadline_ms, client.hello(request)).await?;
+        if !self.is_expected(address, &hello) {
+            self.disconnect(address);
+        }
+        Ok(hello)
+    }
+
+    /// A member is recognised by its id, because the nodes of another cluster can have the same names.
+    fn is_expected(&self, address: &str, hello: &HelloResponse) -> bool {
+        let state = self.state.borrow().clone();
+        let mut members = state.nodes().values().filter(|node| node.internal_address == address).peekable();
+        match members.peek() {
+            Some(_) => members.any(|node| node.id == hello.node_id),
+            None => (self.names_at)(address).contains(&hello.name),
+        }
+    }
+
+    /// Disconnects after any error but a timeout. The wrong node may have refused the call, or the channel may not have noticed
+    /// yet that its connection is broken.
+    async fn call<T>(
+        &self,
+        address: &str,
+        deadline_ms: u64,
+        call: impl Future<Output = Result<tonic::Response<T>, Status>>,
+    ) -> Result<T, Status> {
+        let answer = within(deadline_ms, call).await;
+        if answer.as_ref().is_err_and(|status| status.code() != Code::DeadlineExceeded) {
+            self.disconnect(address);
+        }
+        answer
     }
 
     pub(super) async fn adopt(&self, address: &str, request: AdoptRequest, deadline_ms: u64) -> Result<NodeId, Status> {
         let mut client = self.membership(address)?;
-        within(deadline_ms, async move { client.adopt(request).await }).await.map(|answer| answer.node_id)
+        self.call(address, deadline_ms, client.adopt(request)).await.map(|answer| answer.node_id)
     }
 
     pub(super) async fn join(
@@ -143,7 +180,7 @@ impl Peers {
         deadline_ms: u64,
     ) -> Result<JoinResponse, Status> {
         let mut client = self.membership(address)?;
-        within(deadline_ms, async move { client.join(request).await }).await
+        self.call(address, deadline_ms, client.join(request)).await
     }
 
     pub(super) async fn forward(
