@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, setpriority_process};
 use tempfile::TempDir;
 use twinfeed_test_databases::evidence;
 
@@ -18,6 +18,9 @@ use super::{Error, process, software::KafkaInstall};
 const STOPPED_MS_MAX: u64 = 5_000;
 /// Timeout for a controlled shutdown, which waits until other brokers take over leadership.
 const ENDED_MS_MAX: u64 = 60_000;
+/// How long a new JVM may take to create the thread that collects its garbage.
+const COLLECTOR_MS_MAX: u64 = 10_000;
+const HIGHEST_PRIORITY: i32 = -20;
 
 /// Shell script that runs Java, prints its pid, and kills it when standard input yields a line or ends. The input ends
 /// however the test process dies; a child cannot request a parent-death signal without `unsafe`. After a line the
@@ -79,7 +82,22 @@ impl BrokerProcess {
     pub(super) fn start(&mut self) -> Result<(), Error> {
         self.running = None;
         self.running = Some(Running::start(&self.software, self.directory.path())?);
+        self.prioritise_collector();
         Ok(())
+    }
+
+    /// The whole broker stops while one thread collects garbage. Among the busy threads of parallel tests, that
+    /// thread would wait for a processor for so long that the nodes' requests time out.
+    fn prioritise_collector(&self) {
+        let deadline = Instant::now() + Duration::from_millis(COLLECTOR_MS_MAX);
+        while self.is_alive() && Instant::now() < deadline {
+            if let Some(thread) = self.running.as_ref().and_then(Running::collector) {
+                // Only root may raise a priority, and the broker also works without it.
+                let _ = setpriority_process(Some(thread), HIGHEST_PRIORITY);
+                return;
+            }
+            std::thread::park_timeout(Duration::from_millis(10));
+        }
     }
 
     /// Sends SIGKILL and waits for the exit. The data is kept.
@@ -170,6 +188,15 @@ impl Running {
             Some(java) => Ok(Self { shell, stdin, java }),
             None => Err(process("start")(std::io::Error::other("the watchdog shell printed no pid"))),
         }
+    }
+
+    /// Returns the thread in which the JVM runs its serial garbage collector.
+    fn collector(&self) -> Option<Pid> {
+        let thread = fs::read_dir(format!("/proc/{}/task", self.java.as_raw_pid()))
+            .ok()?
+            .flatten()
+            .find(|thread| fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name == "VM Thread\n"))?;
+        Pid::from_raw(thread.file_name().to_str()?.parse().ok()?)
     }
 
     /// Returns the kernel's state letter of the Java process; `None` if it no longer exists.
