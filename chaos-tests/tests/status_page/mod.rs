@@ -234,7 +234,8 @@ impl PageFixture {
 
     /// Restarts a stream that failed because its feed closed and reconnects are disabled.
     fn restarts_a_failed_stream(&mut self) -> Result<()> {
-        let feed = FeedOptions { rate: Some(RATES[1]), ..FeedOptions::default() };
+        // The page replaces its promise with a warning as soon as the node notices that a feed repeats messages.
+        let feed = FeedOptions { rate: Some(RATES[1]), repeats: 0.0, ..FeedOptions::default() };
         let feed = Feed::start(self.cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed)?;
         let config = [feed.connector(QUITTER), vec![("websocket.reconnect.enabled", "false".to_owned())]].concat();
         self.cluster.admin.create(QUITTER, &config)?;
