@@ -7,6 +7,7 @@ import { h } from "./elements.js";
  * @typedef {object} Stream
  * @property {string} state
  * @property {string} redundancy
+ * @property {string} note
  * @property {boolean} at_risk
  * @property {boolean} idle
  * @property {number} faults_covered
@@ -98,7 +99,8 @@ export function redundancy(stream) {
   if (stream.redundancy === "triple" && stream.faults_covered < 2) return { level: "warn", word: "one fault", text: "One node may fail without data loss, but not two." };
   if (alone > 0) return { level: "warn", word: `differs ${percent(alone)}`, text: "The subscriptions differ: losing one would lose the messages that only it delivers." };
   const nodes = stream.faults_covered > 1 ? "Two nodes" : "One node";
-  return { level: "good", word: "redundant", text: `${nodes} may fail without data loss.` };
+  // A note may say that the feed is outside the contract, on which the promise depends.
+  return { level: "good", word: "redundant", text: stream.note || `${nodes} may fail without data loss.` };
 }
 
 /**

@@ -254,6 +254,21 @@ impl PageFixture {
         self.expect_only_errors("")
     }
 
+    /// No view promises that a node may fail if the feed is outside the contract.
+    fn sees_a_warning_in_place_of_the_promise(&mut self) -> Result<()> {
+        const WARNING: &str = "the feed repeats data messages";
+        let feed = FeedOptions { rate: Some(RATES[0]), repeats: 0.3, ..FeedOptions::default() };
+        let feed = Feed::start(self.cluster.dir(), IpAddr::V4(Ipv4Addr::LOCALHOST), &feed)?;
+        self.cluster.admin.create("repeater", &feed.connector("repeater"))?;
+        self.feeds.push(feed);
+        self.browser.press("All connectors")?;
+        let tooltip = "document.querySelector('.streams tr[data-key=repeater] td[title]')?.title";
+        self.browser.wait(&format!("{tooltip}.includes('{WARNING}')"))?;
+        self.browser.press("repeater")?;
+        self.browser.wait(&format!("document.querySelector('.title + p')?.innerText.includes('{WARNING}')"))?;
+        self.expect_only_errors("")
+    }
+
     /// Logs in: once its first token exists, the cluster requires authentication.
     fn logs_in(&mut self) -> Result<()> {
         let file = self.cluster.dir().join("ann.token");
@@ -286,13 +301,14 @@ impl PageFixture {
 type Step = fn(&mut PageFixture) -> Result<()>;
 
 fn a_user_operates_a_cluster_with_only_the_page() -> Result<()> {
-    let steps: [(&str, Step); 10] = [
+    let steps: [(&str, Step); 11] = [
         ("create a connector", PageFixture::creates_a_connector),
         ("search", PageFixture::searches),
         ("watch a takeover", PageFixture::watches_a_takeover),
         ("drain a node", PageFixture::drains_a_node),
         ("move and pause the stream", PageFixture::moves_and_pauses_the_stream),
         ("restart a failed stream", PageFixture::restarts_a_failed_stream),
+        ("see a warning in place of the promise", PageFixture::sees_a_warning_in_place_of_the_promise),
         ("operate a sink", PageFixture::operates_a_sink),
         ("see control characters escaped", PageFixture::sees_control_characters_escaped),
         ("log in", PageFixture::logs_in),
