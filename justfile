@@ -68,7 +68,7 @@ chaos STORY *ARGS:
     cargo build --release --workspace --bins
     target/release/chaos {{STORY}} {{ARGS}}
 
-# Benchmarks Twinfeed beside librdkafka and Kafka Connect, in about twenty minutes; `--write` puts the results in docs/contributing/benchmarks.md
+# Benchmarks Twinfeed beside librdkafka and Kafka Connect, in about half an hour; `--write` puts the results in docs/contributing/benchmarks.md
 bench *ARGS:
     cargo build --release --workspace --bins
     target/release/chaos bench {{ARGS}}
