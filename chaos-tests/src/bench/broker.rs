@@ -1,4 +1,4 @@
-//! The benchmarks' broker, which has the JVM options that Kafka ships with.
+//! The broker for measurements, which has the JVM options that Kafka ships with.
 
 use std::{sync::OnceLock, time::Duration};
 
@@ -12,7 +12,7 @@ const WARM_UP: Duration = Duration::from_secs(60);
 const WARM_UP_TOPICS: usize = 4;
 
 /// Returns the broker's address. The first call starts it and warms it up, unless the environment names a running one.
-pub(super) fn warm() -> Result<&'static str> {
+pub fn warm() -> Result<&'static str> {
     static WARMED: OnceLock<()> = OnceLock::new();
     let broker = Broker::shared_as(true);
     if broker.pid().is_some() && WARMED.set(()).is_ok() {

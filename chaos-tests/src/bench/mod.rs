@@ -5,7 +5,8 @@
 //! against bounds, because those would depend on the machine.
 
 mod baseline;
-mod broker;
+#[doc(hidden)]
+pub mod broker;
 mod capture;
 mod cpu;
 pub mod databases;

@@ -300,6 +300,11 @@ fn run_scenarios(args: &Args) -> Result<ExitCode> {
         protected: args.protected,
         old_node: args.old,
     };
+    // The tests' broker has a serial collector, whose longest pauses alone nearly reach the tightest bound on silence.
+    if settings.strict {
+        eprintln!("Preparing the broker, which can take a minute");
+        bench::broker::warm()?;
+    }
     let mut ledger = ResultSink::new(args.results.clone());
     let (exclusive, others): (Vec<_>, Vec<_>) =
         scenarios.into_iter().partition(|scenario| args.jobs == 1 || scenario.facts().is_exclusive(settings.strict));

@@ -2,14 +2,21 @@
 //! victim is the owner, the standby, the Raft leader, or both owner and leader. Nothing may be lost, duplicated or
 //! reordered, and the topic may be silent only for the duration of the takeover.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, ensure};
 use rand::rngs::StdRng;
 
 use crate::{
     fixture::{Fixture, FixtureOptions},
-    harness::KafkaOptions,
+    harness::{KafkaOptions, sleep_for},
     scenario::{Scenario, ScenarioInfo},
 };
+
+/// Only a release build is fast enough for the bounds on silence.
+const IS_MEASURED: bool = !cfg!(debug_assertions);
+/// Until Java's optimising compiler has taken its ciphers, a broker with TLS may fall behind a feed of 5,000 messages a second.
+const TLS_WARM_UP: Duration = Duration::from_secs(60);
 
 /// The node to kill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,7 +108,7 @@ impl Scenario for Kill {
                 silence_ms_max: Some(500),
                 ..ScenarioInfo::new("kill-owner-protected", &[1], "kill -9 of the owner; nodes and clients use TLS")
             },
-            // The takeover includes TLS handshakes and SCRAM logins, at a broker whose JVM has not warmed up.
+            // The takeover includes TLS handshakes and SCRAM logins.
             Self::OwnerWithRights => ScenarioInfo {
                 silence_ms_max: Some(1_000),
                 ..ScenarioInfo::new(
@@ -121,7 +128,7 @@ impl Scenario for Kill {
         };
         let connector = transforms.iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
         let kafka = if *self == Self::OwnerWithRights {
-            KafkaOptions::Guarded { long_lived: false }
+            KafkaOptions::Guarded { long_lived: IS_MEASURED }
         } else {
             KafkaOptions::Shared
         };
@@ -131,6 +138,9 @@ impl Scenario for Kill {
     }
 
     fn fault(&self, fixture: &mut Fixture, _random: &mut StdRng) -> Result<()> {
+        if *self == Self::OwnerWithRights && IS_MEASURED && fixture.faults() == 0 {
+            sleep_for(TLS_WARM_UP);
+        }
         arrange(fixture, *self)?;
         let roles = fixture.roles()?;
         let victim = match self {
