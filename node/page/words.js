@@ -96,10 +96,10 @@ export function redundancy(stream) {
   if (stream.state === "unknown" && stream.subscriptions.every((line) => line.unknown)) return { level: "warn", word: "unknown", text: "This node cannot see the nodes of the stream." };
   if (stream.at_risk) return { level: "warn", word: "at risk", text: "One more fault would lose messages." };
   if (stream.idle) return { level: "good", word: "idle", text: "Both subscriptions are connected, and no message has arrived yet." };
-  if (stream.redundancy === "triple" && stream.faults_covered < 2) return { level: "warn", word: "one fault", text: "One node may fail without data loss, but not two." };
+  // A note may say that the feed is outside the contract, on which the promises below depend.
+  if (stream.redundancy === "triple" && stream.faults_covered < 2) return { level: "warn", word: "one fault", text: stream.note || "One node may fail without data loss, but not two." };
   if (alone > 0) return { level: "warn", word: `differs ${percent(alone)}`, text: "The subscriptions differ: losing one would lose the messages that only it delivers." };
   const nodes = stream.faults_covered > 1 ? "Two nodes" : "One node";
-  // A note may say that the feed is outside the contract, on which the promise depends.
   return { level: "good", word: "redundant", text: stream.note || `${nodes} may fail without data loss.` };
 }
 
