@@ -18,7 +18,7 @@ use std::{
 
 use rdkafka::{
     Offset,
-    error::KafkaError,
+    error::{KafkaError, KafkaResult},
     producer::{BaseProducer, BaseRecord, Producer as _, PurgeConfig},
 };
 use twinfeed_runtime::faults::{self, Bug, Point};
@@ -55,6 +55,10 @@ use crate::{
 const POLL_SLICE: Duration = Duration::from_micros(250_100);
 /// Used after the first write: with events, each slice ends in a spin of half a millisecond. No `init` retry is pending then.
 const BUSY_POLL_SLICE: Duration = Duration::from_micros(1_000_100);
+/// Shortest interval between two requests for a producer id. Kafka aborts an open transaction in about this time.
+const INIT_RETRY_MIN: Duration = Duration::from_millis(5);
+/// The fixed interval at which librdkafka repeats that request by itself (rd_kafka_idemp_pid_timer_restart).
+const INIT_RETRY_MAX: Duration = Duration::from_millis(500);
 const ABANDON_MS_MAX: u64 = 400;
 /// Reports and commits normally take a few milliseconds. Leaders are checked only once a wait exceeds both this and
 /// `LEADER_CHECK_FACTOR` times the previous duration, then periodically. A check per transaction would overload a busy broker.
@@ -218,11 +222,30 @@ impl ProducerClient {
     /// continues in the background and may be repeated. `topic` must be an existing topic.
     pub(super) fn init(&self, topic: Option<&str>, within: Duration) -> Result<(), Error> {
         let waited = RequestTimer::now(&self.options.bootstrap);
-        let init = |within| self.producer.init_transactions(within);
+        let init = |within| self.init_with_retries(waited.since, Instant::now() + within);
         self.staleness.wait_for(self.producer.client(), topic, within, init).map_err(|e| {
             self.drain_events();
             error::at_init(&e, waited, self.producer.context().take_last_error())
         })
+    }
+
+    /// Calls `init_transactions` at intervals that grow with the time since `began`.
+    ///
+    /// If a predecessor died within a transaction, the coordinator aborts that and answers CONCURRENT_TRANSACTIONS.
+    /// librdkafka would then wait for `INIT_RETRY_MAX`, but another call makes it ask at once, unless a request is in
+    /// flight (rd_kafka_idemp_start).
+    fn init_with_retries(&self, began: Instant, deadline: Instant) -> KafkaResult<()> {
+        loop {
+            let interval = (began.elapsed() / 2).max(INIT_RETRY_MIN);
+            // The last call must be long enough to receive the error that it returns.
+            if interval >= INIT_RETRY_MAX || time_left(deadline) < interval * 2 {
+                return self.producer.init_transactions(time_left(deadline));
+            }
+            match self.producer.init_transactions(interval) {
+                Err(KafkaError::Transaction(error)) if error.is_retriable() => {}
+                outcome => return outcome,
+            }
+        }
     }
 
     /// Starts collecting delivery reports. Must be called before the first `write`.

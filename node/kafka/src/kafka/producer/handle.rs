@@ -21,7 +21,7 @@ use super::{
     batch::Batch,
     client::ProducerClient,
     ledger::Ledgers,
-    opening::{ProducerFactory, WarmClients},
+    opening::{ProducerFactory, WarmClient},
     outcome::{Committed, WriteOutcome},
     serving::{Command, run},
 };
@@ -33,7 +33,7 @@ use crate::{
     records::Target,
 };
 
-/// Two connected producers that have not fenced anything yet, as held by a standby. Dropping it closes both.
+/// A connected producer that has not fenced anything yet, as held by a standby. Dropping it closes its connections.
 #[derive(Debug)]
 pub struct WarmProducer {
     commands: Sender<Command>,
@@ -53,18 +53,18 @@ pub struct FencedProducer {
 }
 
 impl FencedProducer {
-    /// Creates the producers and connects them in the background. Fails only on bad options; an unreachable or
+    /// Creates the producer and connects it in the background. Fails only on bad options; an unreachable or
     /// incomplete Kafka is reported when the producer is opened.
     pub fn warm(options: &Options, transactional_id: &str, targets: &[Target]) -> Result<WarmProducer, Error> {
         options.check()?;
-        let first = ProducerClient::create(options, transactional_id, targets)?;
+        let client = ProducerClient::create(options, transactional_id, targets)?;
         let (commands, inbox) = mpsc::channel();
         let connected = Arc::new(AtomicBool::new(false));
         let thread_connected = Arc::clone(&connected);
         let transactional_id = transactional_id.to_owned();
         let targets = targets.to_vec();
         let factory = ProducerFactory { options: options.clone(), transactional_id, targets };
-        let prepared = WarmClients::new(first);
+        let prepared = WarmClient::new(client);
         thread::Builder::new()
             .name("kafka-writer".to_owned())
             .spawn(move || run(factory, prepared, &inbox, &thread_connected))
@@ -121,7 +121,7 @@ impl WarmProducer {
         let _ = self.commands.send(Command::SetTargets(targets));
     }
 
-    /// Returns whether the last attempt to connect both producers succeeded.
+    /// Returns whether the last attempt to connect the producer succeeded.
     pub fn is_connected(&self) -> bool {
         self.connected.load(Ordering::Relaxed)
     }

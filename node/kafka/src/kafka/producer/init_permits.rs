@@ -24,7 +24,7 @@ pub enum InitCause {
     Takeover,
     /// This node writes the stream and has lost its producer.
     Reopening,
-    /// An owner has no connected clients, and connections need a login.
+    /// An owner has no connected client, and connections need a login.
     Login,
     /// A standby logs in, ahead of a takeover. No owner waits for that.
     StandbyLogin,

@@ -1,7 +1,7 @@
-//! Connects a producer's clients in advance, and initialises one of them in a takeover. Everything here blocks.
+//! Connects a producer's client in advance, and initialises it in a takeover. Everything here blocks.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     time::{Duration, Instant},
 };
 
@@ -16,21 +16,15 @@ use crate::{
     records::Target,
 };
 
-/// First timeout for `init_transactions`. Two round trips and a commit to the coordinator's log take 4 ms. If the
-/// predecessor left a transaction *open*, the call does not return before librdkafka's fixed 500 ms timer. See `open`.
-const QUICK_INIT_MS: u64 = 12;
-/// On slower networks, the timeout in round trips (find the coordinator, connect, API versions, init, and two spare).
-const QUICK_INIT_ROUND_TRIPS: u32 = 6;
-/// CPU time of TLS and SCRAM at both ends, on top of the round trips: 60 to 130 ms when all share two cores.
-const HANDSHAKE_MS: u64 = 100;
-/// Factor by which the timeout grows for each further client.
-const TIMEOUT_GROWTH: u32 = 2;
-/// Below librdkafka's 500 ms, so that giving up still beats waiting.
-const QUICK_INIT_MS_MAX: u64 = 250;
-/// Time allowed for quick attempts. Kafka aborts a predecessor's transaction within milliseconds, or within a second
-/// after a broker restart has moved partitions. Beyond that more clients do not help, so the next gets all the
-/// remaining time.
-const QUICK_INITS_MS: u64 = 750;
+/// Time after which a client that is still not initialised is replaced. A healthy broker needs a few milliseconds.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
+/// Added to that with TLS or authentication: the client logs in to the coordinator, which cannot be done in advance.
+/// That takes 60 to 250 ms when all share two cores.
+const LOGIN_TIMEOUT: Duration = Duration::from_millis(750);
+/// Round trips of an attempt: find the coordinator, connect, API versions, init, and two spare.
+const ATTEMPT_ROUND_TRIPS: u32 = 6;
+/// Beyond this time more clients do not help, so the next gets all the remaining time.
+const LAST_ATTEMPT_AFTER: Duration = Duration::from_millis(750);
 
 /// Everything needed to create another librdkafka producer.
 pub(super) struct ProducerFactory {
@@ -68,12 +62,10 @@ impl ProducerFactory {
     }
 }
 
-/// The two clients that a standby keeps connected.
-pub(super) struct WarmClients {
-    first: ProducerClient,
-    /// Created with the first lookup. A producer that is opened before that has no use for it.
-    second: Option<ProducerClient>,
-    /// The brokers, as of the last time that both clients were connected.
+/// The client that a standby keeps connected.
+pub(super) struct WarmClient {
+    client: ProducerClient,
+    /// The brokers, as of the last time that the client was connected.
     known_brokers: Option<KnownBrokers>,
 }
 
@@ -87,16 +79,16 @@ struct KnownBrokers {
 
 pub(super) type Leaders = Result<Vec<Result<i32, Error>>, Error>;
 
-impl WarmClients {
-    pub(super) fn new(first: ProducerClient) -> Self {
-        Self { first, second: None, known_brokers: None }
+impl WarmClient {
+    pub(super) fn new(client: ProducerClient) -> Self {
+        Self { client, known_brokers: None }
     }
 
     pub(super) fn forget_brokers(&mut self) {
         self.known_brokers = None;
     }
 
-    /// Connects to the leaders of these partitions, in addition to the known ones, and replaces clients that are stale
+    /// Connects to the leaders of these partitions, in addition to the known ones, and replaces a client that is stale
     /// or whose batch size exceeds a topic's limit. A topic that accepts no records at all is detected at the first
     /// write.
     pub(super) fn connect(
@@ -112,18 +104,15 @@ impl WarmClients {
         known_brokers.record_leaders(partitions, leaders?)?;
         let has_grown = known_brokers.partition_by_broker.len() > met;
         let wanted = options.tuning(&factory.transactional_id, factory.targets.iter().flat_map(Target::topics));
-        let second = self.second.take().map_or_else(|| factory.create(), Ok)?;
-        for client in [&mut self.first, self.second.insert(second)] {
-            let is_unfit = wanted.batch_bytes < client.tuning.batch_bytes || client.staleness.is_stale();
-            if is_unfit {
-                *client = factory.create()?;
-            }
-            if is_unfit || has_grown {
-                client.connect(known_brokers.partition_by_broker.values(), within)?;
-            }
+        let is_unfit = wanted.batch_bytes < self.client.tuning.batch_bytes || self.client.staleness.is_stale();
+        if is_unfit {
+            self.client = factory.create()?;
+        }
+        if is_unfit || has_grown {
+            self.client.connect(known_brokers.partition_by_broker.values(), within)?;
         }
         if has_grown {
-            known_brokers.measure(&self.first, within)?;
+            known_brokers.measure(&self.client, within)?;
         }
         self.known_brokers = Some(known_brokers);
         Ok(())
@@ -152,21 +141,15 @@ impl KnownBrokers {
     }
 }
 
-/// Initialises the producer, trying further clients until one succeeds.
+/// Initialises the producer. A client that does not succeed soon is replaced, because its connection may be dead or
+/// lead to a broker that hangs.
 ///
-/// A predecessor that died within a transaction leaves it open. The first InitProducerId then makes the coordinator
-/// abort it and answer CONCURRENT_TRANSACTIONS. The abort takes a few ms, but librdkafka retries only on a fixed 500 ms
-/// timer (rd_kafka_idemp_pid_timer_cb). So each client gets a short timeout. By then it has triggered the abort, and
-/// the next client, which has no timer running, asks immediately. Two are connected in advance, which is enough for a
-/// healthy broker (15 ms in total). Further clients are created only on demand, because with TLS their handshakes would
-/// take CPU time from the takeover.
-///
-/// An abandoned client must be destroyed before its timer fires, or its next InitProducerId would fence our own
+/// An abandoned client must be destroyed before it retries, or its next InitProducerId would fence our own
 /// producer. If that is too late, or its first request is still in flight, the cost is a `Fenced` error and another
 /// check of the assignment, never a record.
 pub(super) fn open(
     factory: &ProducerFactory,
-    WarmClients { first, second, known_brokers }: WarmClients,
+    WarmClient { mut client, known_brokers }: WarmClient,
 ) -> Result<ProducerClient, Error> {
     let deadline = Instant::now() + Duration::from_millis(factory.options.open_ms_max);
     let left = || deadline.saturating_duration_since(Instant::now());
@@ -181,36 +164,21 @@ pub(super) fn open(
             let mut known_brokers = KnownBrokers::default();
             known_brokers
                 .record_leaders(&partitions, leaders.inspect_err(|_| factory.options.topics.failed(&lookup))?)?;
-            first.connect(known_brokers.partition_by_broker.values(), left())?;
-            known_brokers.measure(&first, left())?;
+            client.connect(known_brokers.partition_by_broker.values(), left())?;
+            known_brokers.measure(&client, left())?;
             known_brokers
         }
     };
     let began = Instant::now();
-    // Each client opens its own connection to the coordinator, which cannot be done in advance. If the first was
-    // connected just now, that measured the authentication time; a shorter timeout would abandon every client in
-    // mid-handshake.
-    let login = (began - asked).max(Duration::from_millis(HANDSHAKE_MS));
-    let handshake = if factory.options.connection().is_secured() { login } else { Duration::ZERO };
-    let mut timeout = handshake + (round_trip * QUICK_INIT_ROUND_TRIPS).max(Duration::from_millis(QUICK_INIT_MS));
-    let mut connected = VecDeque::from_iter([first].into_iter().chain(second));
+    // If the client was connected just now, that has measured a login.
+    let login = (began - asked).max(LOGIN_TIMEOUT);
+    let timeout = ATTEMPT_TIMEOUT + if factory.options.connection().is_secured() { login } else { Duration::ZERO };
     let topic = broker_partitions.values().next().map(|partition| partition.topic.as_str());
     let mut objects = 0;
     loop {
         objects += 1;
-        let client = match connected.pop_front() {
-            Some(client) => client,
-            None => {
-                let client = factory.create()?;
-                // Without a connection librdkafka looks for the coordinator once, and again 500 ms later
-                // (rd_kafka_txn_coord_query).
-                client.connect(broker_partitions.values(), left())?;
-                client
-            }
-        };
         // If the network is too slow for quick attempts, the first attempt is also the last.
-        let last = timeout > Duration::from_millis(QUICK_INIT_MS_MAX)
-            || began.elapsed() >= Duration::from_millis(QUICK_INITS_MS);
+        let last = round_trip * ATTEMPT_ROUND_TRIPS > ATTEMPT_TIMEOUT || began.elapsed() >= LAST_ATTEMPT_AFTER;
         match client.init(topic, if last { left() } else { timeout.min(left()) }) {
             Ok(()) => {
                 let took = began.elapsed();
@@ -219,10 +187,12 @@ pub(super) fn open(
                 return Ok(client);
             }
             Err(Error::Unreachable { .. }) if (!last || client.staleness.is_stale()) && !left().is_zero() => {
-                timeout = (timeout * TIMEOUT_GROWTH).min(Duration::from_millis(QUICK_INIT_MS_MAX));
+                // A separate thread destroys it while the next one connects.
+                drop(client);
+                client = factory.create()?;
+                client.connect(broker_partitions.values(), left())?;
             }
             Err(error) => return Err(error),
         }
-        // `client` is dropped here: a separate thread destroys it while the next one initialises.
     }
 }

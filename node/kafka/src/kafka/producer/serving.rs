@@ -15,7 +15,7 @@ use super::{
     batch::Batch,
     client::ProducerClient,
     ledger::Ledgers,
-    opening::{Leaders, ProducerFactory, WarmClients, open},
+    opening::{Leaders, ProducerFactory, WarmClient, open},
     outcome::{Committed, WriteOutcome, flagged, losses},
     preparation::prepare,
 };
@@ -71,7 +71,7 @@ impl PendingLookup {
 /// Runs the producer's thread: warm, open, write. Ends when the handle is dropped or an outcome finishes the producer.
 pub(super) fn run(
     mut factory: ProducerFactory,
-    mut prepared: WarmClients,
+    mut prepared: WarmClient,
     inbox: &Receiver<Command>,
     connected: &AtomicBool,
 ) {
@@ -93,10 +93,10 @@ pub(super) fn run(
     }
 }
 
-/// Keeps both clients connected until an `Open` command arrives. Returns `None` if the handle is dropped.
+/// Keeps the client connected until an `Open` command arrives. Returns `None` if the handle is dropped.
 fn stay_warm(
     factory: &mut ProducerFactory,
-    prepared: &mut WarmClients,
+    prepared: &mut WarmClient,
     inbox: &Receiver<Command>,
     response: &AtomicBool,
 ) -> Option<oneshot::Sender<Result<(), Error>>> {
