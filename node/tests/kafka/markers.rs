@@ -93,7 +93,8 @@ async fn a_tail_is_read_from_the_leader_whatever_the_rack_of_the_node() {
     owner.write(records(2, 1, 20)).await.expect("a write");
     wait_and_read(brokers.bootstrap(), &target.topic);
 
-    let follower = (brokers.leader_of(&target.topic).expect("a leader") + 1) % 3;
+    let leader = wait_for("a leader", TIMEOUT, || brokers.leader_of(&target.topic)).expect("a leader");
+    let follower = (leader + 1) % 3;
     options.properties.insert("client.rack".to_owned(), format!("rack{follower}"));
     let reader = TailReader::warm(&options, &target).expect("a reader");
     assert_eq!(reader.read(&[(0, 0)]).await.expect("a tail").records.len(), 20);
@@ -123,7 +124,7 @@ async fn topic_away_from_the_coordinator(brokers: &BrokerCluster, options: &Opti
     ensure_topic(options, &first.topic, &creation).await.expect("a topic");
     // The first initialisation creates the transaction state topic.
     drop(FencedProducer::warm(options, "first", &first).expect("warm").open().await.expect("open"));
-    let coordinator = brokers.transaction_coordinator().expect("a coordinator");
+    let coordinator = wait_for("a coordinator", TIMEOUT, || brokers.transaction_coordinator()).expect("a coordinator");
     for attempt in 1..ATTEMPTS_MAX {
         let target = Target::new(format!("forgotten-{attempt}"), STREAM);
         ensure_topic(options, &target.topic, &creation).await.expect("a topic");

@@ -17,7 +17,7 @@ use twinfeed_chaos::{
     harness::{
         create_topic,
         kafka_proxy::{Api, KafkaProxy, RequestFault},
-        sleep_for,
+        sleep_for, wait_for,
     },
 };
 
@@ -32,13 +32,18 @@ fn copy_through(fixture: &Fixture, topic: &str, offsets_topic: &str) {
     fixture.put("sink", &json!({ "connector.class": "FileStreamSink", "file": fixture.path("out"), "topics": topic }));
 }
 
+/// Returns the first answer that names a broker. Brokers learn of a leader separately, so asking again could give `None`.
+fn wait_for_broker(ask: impl FnMut() -> Option<usize>) -> usize {
+    wait_for("Kafka to name a broker", TIMEOUT, ask).unwrap()
+}
+
 /// Creates compacted or ordinary topics with one replica until one is led by a broker that is not among `others`.
-fn topic_away_from(fixture: &Fixture, brokers: &BrokerCluster, policy: &str, others: &[usize]) -> (String, usize) {
+fn topic_away_from(brokers: &BrokerCluster, policy: &str, others: &[usize]) -> (String, usize) {
     for number in 0..40 {
         let topic = format!("{policy}-{number}");
         create_topic(brokers.bootstrap(), &topic, &[("cleanup.policy", policy), ("min.insync.replicas", "1")]).unwrap();
-        fixture.wait_equal(&true, || brokers.leader_of(&topic).is_some());
-        if let Some(leader) = brokers.leader_of(&topic).filter(|leader| !others.contains(leader)) {
+        let leader = wait_for_broker(|| brokers.leader_of(&topic));
+        if !others.contains(&leader) {
             return (topic, leader);
         }
     }
@@ -55,10 +60,9 @@ fn a_source_repairs_a_transaction_whose_marker_kafka_has_skipped() {
         "first",
         &json!({ "connector.class": "FileStreamSource", "file": fixture.path("none"), "topic": "first" }),
     );
-    fixture.wait_equal(&true, || brokers.transaction_coordinator().is_some());
-    let coordinator = brokers.transaction_coordinator().unwrap();
-    let (topic, of_records) = topic_away_from(&fixture, &brokers, "delete", &[coordinator]);
-    let (offsets_topic, of_offsets) = topic_away_from(&fixture, &brokers, "compact", &[coordinator, of_records]);
+    let coordinator = wait_for_broker(|| brokers.transaction_coordinator());
+    let (topic, of_records) = topic_away_from(&brokers, "delete", &[coordinator]);
+    let (offsets_topic, of_offsets) = topic_away_from(&brokers, "compact", &[coordinator, of_records]);
     let mut file = File::create(fixture.path("in")).unwrap();
     copy_through(&fixture, &topic, &offsets_topic);
     writeln!(file, "1").unwrap();
@@ -108,10 +112,10 @@ fn a_file_is_copied_line_for_line_while_brokers_are_killed_frozen_and_all_lost()
         wait_copied();
         fixture.wait_equal(&[Some(3); 2], || ["lines", "offsets"].map(|topic| brokers.in_sync_of(topic)));
         let victims: Vec<usize> = match fault {
-            "coordinator" => vec![brokers.transaction_coordinator().unwrap()],
-            "offsets" => vec![brokers.leader_of("offsets").unwrap()],
+            "coordinator" => vec![wait_for_broker(|| brokers.transaction_coordinator())],
+            "offsets" => vec![wait_for_broker(|| brokers.leader_of("offsets"))],
             "all" => vec![0, 1, 2],
-            _ => vec![brokers.leader_of("lines").unwrap()],
+            _ => vec![wait_for_broker(|| brokers.leader_of("lines"))],
         };
         std::thread::scope(|scope| {
             scope.spawn(|| write_lines(3_000));
