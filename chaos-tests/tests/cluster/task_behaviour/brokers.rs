@@ -7,8 +7,8 @@ use std::{
 };
 
 use rdkafka::{
-    ClientConfig,
-    consumer::{BaseConsumer, Consumer as _},
+    ClientConfig, Offset, TopicPartitionList,
+    consumer::{BaseConsumer, CommitMode, Consumer as _},
     producer::{BaseProducer, BaseRecord, Producer as _},
 };
 use serde_json::json;
@@ -35,6 +35,20 @@ fn copy_through(fixture: &Fixture, topic: &str, offsets_topic: &str) {
 /// Returns the first answer that names a broker. Brokers learn of a leader separately, so asking again could give `None`.
 fn wait_for_broker(ask: impl FnMut() -> Option<usize>) -> usize {
     wait_for("Kafka to name a broker", TIMEOUT, ask).unwrap()
+}
+
+/// Commits an offset for an unrelated group, as other consumers would. A new group coordinator of Kafka 4.3 may answer
+/// no request for offsets until then (docs/kafka.md, "A group coordinator that does not answer").
+fn wake_group_coordinator(brokers: &BrokerCluster, topic: &str) {
+    let mut config = ClientConfig::new();
+    config
+        .set("bootstrap.servers", brokers.bootstrap())
+        .set("group.id", "unrelated")
+        .set("session.timeout.ms", "10000");
+    let mut offsets = TopicPartitionList::new();
+    offsets.add_partition_offset(topic, 0, Offset::Offset(0)).unwrap();
+    let commit = || config.create::<BaseConsumer>().unwrap().commit(&offsets, CommitMode::Sync).ok();
+    wait_for("Kafka to accept a commit", TIMEOUT, commit).unwrap();
 }
 
 /// Creates compacted or ordinary topics with one replica until one is led by a broker that is not among `others`.
@@ -84,6 +98,7 @@ fn a_source_repairs_a_transaction_whose_marker_kafka_has_skipped() {
     fixture.wait_equal(&None, || brokers.leader_of(&topic));
     sleep_for(Duration::from_secs(3));
     brokers.restart(of_records).unwrap();
+    wake_group_coordinator(&brokers, &topic);
 
     fixture.wait_file("out", "1\n2\n3\n");
     writeln!(file, "4").unwrap();
@@ -127,6 +142,7 @@ fn a_file_is_copied_line_for_line_while_brokers_are_killed_frozen_and_all_lost()
         for victim in victims {
             if fault == "frozen leader" { brokers.resume(victim).unwrap() } else { brokers.restart(victim).unwrap() }
         }
+        wake_group_coordinator(&brokers, "lines");
     }
     write_lines(200);
     wait_copied();
