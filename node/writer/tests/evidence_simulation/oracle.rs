@@ -119,9 +119,11 @@ impl Cluster {
         let earlier = self.oracle.written.insert(index, is_delivered);
         self.oracle.tally.written += u64::from(!is_delivered);
         if let Some(number) = number(payload, "last").filter(|_| earlier.is_none()) {
+            // The other subscription can supply an update late, and no place of the book lies after it and before its successor.
+            let is_late = number < book.highest_update;
             book.highest_update = book.highest_update.max(number);
             book.valid_through = book.valid_through.filter(|last| number == last + 1).map(|_| number);
-            if number <= book.snapshot {
+            if number <= book.snapshot && !is_late {
                 self.violate(format!("a book precedes an update that it contains: {}", text()));
             }
         }
