@@ -59,6 +59,8 @@ pub(crate) struct StreamStandby {
     late_ms: u64,
     marks: MarkRelay,
     pub(crate) owner_ledger: OwnerLedger,
+    /// The time through which the owner has accounted for the refused symbols, on this node's monotonic clock.
+    pub(crate) refused_through_ms: Option<u64>,
     /// The connection may still lack channels.
     pub(crate) is_subscribing: bool,
     /// When an owner last released a frame without naming a record for it.
@@ -113,6 +115,7 @@ impl StreamStandby {
             late_ms: 0,
             marks: MarkRelay::default(),
             owner_ledger: OwnerLedger::default(),
+            refused_through_ms: None,
             is_subscribing: false,
             discarded_at_ms: 0,
         }

@@ -209,7 +209,7 @@ mod tests {
             sightings.entry(fingerprint(text)).or_default().push(sighting);
         }
         let evidence = Evidence {
-            bounds: Bounds { from_ms: 13_000, to_ms: 17_000, after_record: None, ends_after_record: None },
+            bounds: Bounds { from_ms: 13_000, to_ms: 17_000, ..Bounds::default() },
             asked_ms: (10_000, 20_000),
             anchors: Vec::new(),
             filled: Vec::new(),

@@ -10,7 +10,7 @@ use super::{
     classifier::plain,
     numbers::ChannelPlan,
     positions::{KnownNumbers, Tracker},
-    scan::{Bounds, Retained, Survey},
+    scan::{Bounds, RecordsWithin, Retained, Survey},
 };
 use crate::{
     Backoff,
@@ -73,6 +73,7 @@ pub(super) struct Part {
     pub(super) before: SymbolPosition,
     /// `before` has the very last records of the symbol, so a scan need not go back to them.
     pub(super) is_exact: bool,
+    within: RecordsWithin,
     /// A record of each kind after the gap, and whether it is among the first.
     pub(super) after: BTreeMap<Hex, (Anchor, bool)>,
     pub(super) holes: Option<Intervals>,
@@ -154,6 +155,20 @@ impl Expectation<'_> {
         let mut anchors: Vec<_> = part.after.iter().filter(is_expected).map(|(_, anchor)| anchor).collect();
         anchors.sort_by_key(|(anchor, _)| anchor.record);
         anchors
+    }
+
+    /// Returns the first and the last record that the archive is known to have. On a side of the gap that has no record, an answer
+    /// must reach at least this far.
+    pub(super) fn outermost<'p>(&self, part: &'p Part, bounds: Bounds) -> [Option<&'p Anchor>; 2] {
+        let kinds = &self.tracker.latest.archived_kinds;
+        let is_shown =
+            |kind: &Hex| kinds.contains(kind) || kinds.is_empty() && self.tracker.classifier.knows_archived();
+        let before = self.before(part, bounds).into_iter().filter_map(|it| Some((it.kind, it.newest()?)));
+        let after = part.after.iter().filter(|(_, (anchor, is_first))| *is_first && self.reaches(bounds.to_ms, anchor));
+        let records = before.chain(part.within.iter()).chain(after.map(|(kind, (anchor, _))| (*kind, anchor)));
+        let mut records: Vec<&Anchor> = records.filter(|(kind, _)| is_shown(kind)).map(|(_, anchor)| anchor).collect();
+        records.sort_by_key(|anchor| anchor.record);
+        [records.first().copied(), records.last().copied()]
     }
 
     /// Returns what to ask for: from the last records before the gap to the first after it.
@@ -241,7 +256,7 @@ impl Job {
         })
     }
 
-    /// Notes the records that have followed the gap.
+    /// Notes the records within the gap, and those that have followed it.
     pub(super) fn refresh(&mut self, tracker: &Tracker) {
         if let Some(done) = self.adds_channels_but.take() {
             let has_begun =
@@ -258,8 +273,11 @@ impl Job {
             self.adds_channels_but = Some(done);
         }
         let bounds = self.bounds;
+        let is_within = |it: &&Anchor| !bounds.follows(it.at_ms, it.record) && !bounds.precedes(it.at_ms, it.record);
         for (symbol, part) in self.parts.iter_mut().filter(|(_, part)| part.state != PartState::Verified) {
             for position in tracker.latest.symbols.get(symbol).into_iter().flat_map(|it| &it.kinds) {
+                let recent = position.resumed.iter().map(|(_, anchor)| anchor).chain(&position.last);
+                recent.filter(is_within).for_each(|anchor| part.within.add(position.kind, anchor));
                 let Some(after) = first_after(position, bounds).filter(|_| !part.after.contains_key(&position.kind))
                 else {
                     continue;
@@ -304,6 +322,11 @@ impl Job {
             let unknown: Vec<KindPosition> = unknown.collect();
             part.is_exact &= unknown.is_empty();
             part.before.kinds.extend(unknown);
+        }
+        for (symbol, records) in &survey.within {
+            if let Some(part) = self.parts.get_mut(symbol) {
+                records.iter().for_each(|(kind, anchor)| part.within.add(kind, anchor));
+            }
         }
         for (symbol, kinds) in survey.after {
             if let Some(part) = self.parts.get_mut(&symbol) {

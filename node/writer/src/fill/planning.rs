@@ -140,7 +140,9 @@ impl Filler {
         let ids = gaps.select(|gap| !gap.record.filled && gap.record.is_fillable() && is_within(&gap.record));
         let orders = ids.iter().filter_map(|id| gaps.get(*id)?.record.after_record);
         let (after_record, ends_after_record) = (orders.clone().min(), orders.max());
-        let bounds = Bounds { from_ms: period_ms.0, to_ms: period_ms.1, after_record, ends_after_record };
+        let begun_by_record = ids.iter().filter_map(|id| gaps.get(*id)?.record.begun_by_record).min();
+        let bounds =
+            Bounds { from_ms: period_ms.0, to_ms: period_ms.1, after_record, begun_by_record, ends_after_record };
         let mut job = Job::new(ids.clone(), Purpose::Manual(request), bounds, None);
         ids.iter().filter_map(|id| gaps.get(*id)).for_each(|gap| job.list_numbers(&gap.record));
         for symbol in self.all_parts(&job, &context.config.symbols) {

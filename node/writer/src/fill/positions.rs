@@ -17,7 +17,7 @@ use crate::history::{
 
 /// The number of records that are kept of each kind. Two show the direction of an answer, and one more allows for disorder.
 const ANCHORS_MAX: usize = 3;
-const KINDS_MAX: usize = 8;
+pub(super) const KINDS_MAX: usize = 8;
 const FILLED_MAX: usize = 256;
 /// A record that follows a silence of this length is kept, because it may be the first after a gap.
 const SILENCE_MS_MIN: u64 = 1_000;

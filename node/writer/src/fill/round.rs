@@ -284,7 +284,7 @@ impl Filler {
         context.owner.archived_through = context.owner.merge.next_sequence() - 1;
         let goal = Goal::Sightings(round.watched.keys().map(|fingerprint| (*fingerprint, Vec::new())).collect());
         let offsets = round.job.before.as_ref().map(|positions| positions.offsets.clone());
-        self.read_topic(TopicScan::new(from_ms, offsets, goal), context);
+        self.read_topic(TopicScan::new(context.reporter.clock.earliest_received(from_ms), offsets, goal), context);
         round.stage = Stage::Scanning;
     }
 

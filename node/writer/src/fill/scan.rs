@@ -9,7 +9,7 @@ use twinfeed_dedup::FrameKind;
 
 use super::{
     classifier::{Classifier, SYMBOLS_MAX, kind_of},
-    positions::{KnownNumbers, Samples, Tracker, keep_sample},
+    positions::{KINDS_MAX, KnownNumbers, Samples, Tracker, keep_sample},
 };
 use crate::{
     completeness::GapCause,
@@ -77,12 +77,13 @@ pub(super) struct Sighting {
 }
 
 /// Where a gap lies among the records. The clocks of two epochs may disagree, so their order decides too if it is known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Bounds {
     pub(crate) from_ms: u64,
     pub(crate) to_ms: u64,
-    /// No later record precedes the gap.
+    /// No record after either of these precedes the gap. The first is exact, and the second is an upper bound.
     pub(crate) after_record: Option<RecordOrder>,
+    pub(crate) begun_by_record: Option<RecordOrder>,
     /// Only later records follow it.
     pub(crate) ends_after_record: Option<RecordOrder>,
 }
@@ -95,6 +96,7 @@ impl Bounds {
             from_ms: gap.from_ms.saturating_sub(slack_ms),
             to_ms: gap.to_ms.saturating_add(slack_ms),
             after_record: gap.after_record,
+            begun_by_record: gap.begun_by_record,
             ends_after_record: gap.after_record.max(gap.ends_after_record),
         }
     }
@@ -104,12 +106,13 @@ impl Bounds {
             from_ms: self.from_ms.min(other.from_ms),
             to_ms: self.to_ms.max(other.to_ms),
             after_record: self.after_record.min(other.after_record),
+            begun_by_record: self.begun_by_record.into_iter().chain(other.begun_by_record).min(),
             ends_after_record: self.ends_after_record.max(other.ends_after_record),
         }
     }
 
     pub(crate) fn follows(self, at_ms: u64, order: RecordOrder) -> bool {
-        at_ms <= self.from_ms && self.after_record.is_none_or(|last| order <= last)
+        at_ms <= self.from_ms && self.after_record.into_iter().chain(self.begun_by_record).all(|last| order <= last)
     }
 
     pub(super) fn precedes(self, at_ms: u64, order: RecordOrder) -> bool {
@@ -117,12 +120,33 @@ impl Bounds {
     }
 }
 
-/// Each symbol's last records before a gap and its first ones after it, and the numbers that the topic has.
+/// A symbol's first and last record of each kind within a gap. A gap is wider than its loss, so it usually has some.
+#[derive(Debug, Default)]
+pub(super) struct RecordsWithin(BTreeMap<Hex, [Anchor; 2]>);
+
+impl RecordsWithin {
+    pub(super) fn add(&mut self, kind: Hex, anchor: &Anchor) {
+        let has_room = self.0.len() < KINDS_MAX;
+        match self.0.get_mut(&kind) {
+            Some([first, _]) if anchor.record < first.record => first.clone_from(anchor),
+            Some([_, last]) if anchor.record > last.record => last.clone_from(anchor),
+            None if has_room => drop(self.0.insert(kind, [anchor.clone(), anchor.clone()])),
+            _ => {}
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Hex, &Anchor)> {
+        self.0.iter().flat_map(|(kind, ends)| ends.iter().map(|anchor| (*kind, anchor)))
+    }
+}
+
+/// Each symbol's records around a gap and within it, and the numbers that the topic has.
 #[derive(Debug)]
 pub(super) struct Survey {
     classifier: Classifier,
     bounds: Bounds,
     pub(super) before: BTreeMap<Symbol, SymbolPosition>,
+    pub(super) within: BTreeMap<Symbol, RecordsWithin>,
     pub(super) after: BTreeMap<Symbol, BTreeMap<Hex, Anchor>>,
     pub(super) known: KnownNumbers,
     pub(super) samples: Samples,
@@ -130,8 +154,8 @@ pub(super) struct Survey {
 
 impl Survey {
     pub(super) fn new(classifier: Classifier, bounds: Bounds) -> Self {
-        let (before, after, known, samples) = Default::default();
-        Self { classifier, bounds, before, after, known, samples }
+        let (before, within, after, known, samples) = Default::default();
+        Self { classifier, bounds, before, within, after, known, samples }
     }
 
     fn note(&mut self, record: &TopicRecord<'_>) {
@@ -144,7 +168,7 @@ impl Survey {
         if let Some((channel, range)) = &class.numbers {
             self.known.entry(channel.clone()).or_default().add(range.from..range.to.saturating_add(1));
         }
-        if !record.is_delivered || self.before.len().max(self.after.len()) >= SYMBOLS_MAX {
+        if !record.is_delivered || self.before.len().max(self.within.len()).max(self.after.len()) >= SYMBOLS_MAX {
             return;
         }
         keep_sample(&mut self.samples, class.kind, record.value);
@@ -152,9 +176,11 @@ impl Survey {
             self.before.entry(class.symbol.clone()).or_default().add(class.kind, class.anchor(record));
         } else if self.bounds.precedes(record.received_ms, record.order) {
             let kinds = self.after.entry(class.symbol.clone()).or_default();
-            if kinds.get(&class.kind).map_or(kinds.len() < 8, |first| record.order < first.record) {
+            if kinds.get(&class.kind).map_or(kinds.len() < KINDS_MAX, |first| record.order < first.record) {
                 kinds.insert(class.kind, class.anchor(record));
             }
+        } else {
+            self.within.entry(class.symbol.clone()).or_default().add(class.kind, &class.anchor(record));
         }
     }
 }

@@ -15,7 +15,7 @@ use super::{
     scan::{Retained, Sightings},
     windows::{Answer, Item},
 };
-use crate::history::{Intervals, Symbol};
+use crate::history::{Anchor, Intervals, Symbol};
 
 /// How much earlier than it was asked for an archive may begin its answer, for example because it rounds to minutes.
 pub(super) const EARLY_ANSWER_MS: u64 = 60_000;
@@ -110,7 +110,7 @@ impl Judge<'_> {
     fn joins_exactly(&self, part: &Part, comparison: &Comparison) -> bool {
         let positions = self.job.before.as_deref().unwrap_or(&self.expectation.tracker.latest);
         let last = self.expectation.before(part, self.job.bounds).first().and_then(|it| it.newest());
-        let is_last = |(join, last): (super::comparison::Join, &crate::history::Anchor)| {
+        let is_last = |(join, last): (super::comparison::Join, &Anchor)| {
             join.order >= last.record && last.at_ms >= positions.exact_since_ms
         };
         part.is_exact && comparison.is_cut_at_join && comparison.before.zip(last).is_some_and(is_last)
@@ -226,18 +226,17 @@ impl Judge<'_> {
         let (numbers, hole) = self.numbers(part, answer, &comparison);
         let doubt =
             answer.doubt.as_ref().filter(|_| is_open.contains(&true)).map(|doubt| format!("the archive {doubt}"));
-        let ends_early = is_open[1] && self.lacks_last_record(part, answer, &comparison);
-        let lacking = missed[1].then_some("first record after").or(ends_early.then_some("last record before"));
+        let outermost = expectation.outermost(part, job.bounds);
+        let is_lacking = |record: &Anchor| answer.items.iter().all(|item| item.fingerprint != record.fingerprint.0);
+        let [begins_late, ends_early] = [0, 1].map(|side| is_open[side] && outermost[side].is_some_and(is_lacking));
+        let lacking = missed[1]
+            .then_some("first record after")
+            .or(begins_late.then_some("first record within or after"))
+            .or(ends_early.then_some("last record before or within"));
         let problem = lacking.map(cut).or(doubt).or(hole);
+        let missed = [begins_late, missed[1]];
         let is_open = [is_open[0] || self.may_hide_a_channel(symbol, answer), is_open[1]];
         Verdict { missing: comparison.missing, problem, missed, is_open, numbers }
-    }
-
-    /// Returns whether an answer has joined only older records than the last one of their kind before the gap.
-    fn lacks_last_record(&self, part: &Part, answer: &Answer, comparison: &Comparison) -> bool {
-        let kinds = self.expectation.before(part, self.job.bounds);
-        let last = kinds.iter().find(|it| comparison.kinds.contains(&it.kind)).and_then(|it| it.newest());
-        last.is_some_and(|last| answer.items.iter().all(|item| item.fingerprint != last.fingerprint.0))
     }
 
     /// Returns whether a quiet channel's messages may be missing where two responses meet. The numbers of the other channels

@@ -60,6 +60,9 @@ pub(crate) struct OwnerLedger {
     /// The end of the last gap, or the start of the owner's present checkpoint, by its clock and Kafka's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unbroken_since_ms: Option<u64>,
+    /// The refused symbols are accounted for until this long ago. Unlike a Unix time, this holds whatever the standby's clock says.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) refused_through_ago_ms: Option<u64>,
     /// The valid order books. The list is left out if the last message of this session had the same revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) books: Option<ValidBooks>,

@@ -82,8 +82,18 @@ pub(crate) struct SymbolLedger {
 struct SymbolClaim {
     /// Every earlier message of the symbol was delivered, or is in a reported gap.
     through_ms: u64,
+    /// The sequence of the stream's last record when that time was set.
+    sequence: u64,
     /// When the gap began that is being reported.
     open_since_ms: Option<u64>,
+}
+
+/// The symbols that share a gap.
+#[derive(Debug, Default)]
+pub(crate) struct RefusedSymbols {
+    pub(crate) symbols: BTreeSet<Symbol>,
+    /// No record with a higher sequence precedes the gap.
+    pub(crate) sequence: u64,
 }
 
 impl SymbolLedger {
@@ -96,18 +106,24 @@ impl SymbolLedger {
         self.symbols.is_empty()
     }
 
-    /// Returns the symbols of the gaps to report now, by their bounds. `through_ms` is the time of the stream's ledger.
+    /// Returns the symbols of the gaps to report now, by their bounds. `through_ms` is the time of the stream's ledger, and
+    /// `sequence` is that of its last record.
     pub(crate) fn review(
         &mut self,
         connections: &[Connection<'_>],
         through_ms: u64,
+        sequence: u64,
         now_ms: u64,
-    ) -> BTreeMap<(u64, u64), BTreeSet<Symbol>> {
+    ) -> BTreeMap<(u64, u64), RefusedSymbols> {
         let from_ms = self.reviewed_ms.map_or(through_ms, |at_ms| at_ms.min(through_ms));
         for symbol in connections.iter().flat_map(|connection| connection.refusals.since(from_ms)) {
-            self.symbols.entry(symbol.clone()).or_insert(SymbolClaim { through_ms: from_ms, open_since_ms: None });
+            self.symbols.entry(symbol.clone()).or_insert(SymbolClaim {
+                through_ms: from_ms,
+                sequence,
+                open_since_ms: None,
+            });
         }
-        let mut gaps: BTreeMap<(u64, u64), BTreeSet<Symbol>> = BTreeMap::new();
+        let mut gaps: BTreeMap<(u64, u64), RefusedSymbols> = BTreeMap::new();
         self.symbols.retain(|symbol, claim| {
             let is_lacked_since =
                 |at_ms| connections.iter().any(|it| it.refusals.since(at_ms).any(|lacked| lacked == symbol));
@@ -116,7 +132,7 @@ impl SymbolLedger {
             let is_kept = is_lacked || is_lacked_since(through_ms);
             let continuing = connections.iter().filter(|it| it.begins_ms(symbol) <= claim.through_ms);
             if let Some(alive_ms) = continuing.map(|it| it.alive_ms.unwrap_or(through_ms)).max() {
-                *claim = SymbolClaim { through_ms: claim.through_ms.max(alive_ms), open_since_ms: None };
+                *claim = SymbolClaim { through_ms: claim.through_ms.max(alive_ms), sequence, open_since_ms: None };
                 return is_kept || claim.through_ms < through_ms;
             }
             let begins_ms = connections.iter().map(|it| it.begins_ms(symbol)).min().unwrap_or(u64::MAX);
@@ -130,8 +146,10 @@ impl SymbolLedger {
             let since_ms = *claim.open_since_ms.get_or_insert(claim.through_ms);
             let part_ms = (claim.through_ms - since_ms).clamp(PART_MS_MIN, PART_MS_MAX);
             if to_ms > claim.through_ms && (!is_lacked || to_ms == begins_ms || to_ms >= claim.through_ms + part_ms) {
-                gaps.entry((claim.through_ms, to_ms)).or_default().insert(symbol.clone());
-                claim.through_ms = to_ms;
+                let gap = gaps.entry((claim.through_ms, to_ms)).or_default();
+                gap.symbols.insert(symbol.clone());
+                gap.sequence = gap.sequence.max(claim.sequence);
+                (claim.through_ms, claim.sequence) = (to_ms, sequence);
             }
             is_kept
         });
@@ -155,7 +173,7 @@ mod tests {
                 let connection = Connection { refusals, effective_ms: Some(4_000), alive_ms: Some(now_ms) };
                 open.extend((now_ms < *ends_ms).then_some(connection));
             }
-            found.extend(ledger.review(&open, now_ms - 1_000, now_ms).into_keys());
+            found.extend(ledger.review(&open, now_ms - 1_000, 0, now_ms).into_keys());
         }
         found
     }

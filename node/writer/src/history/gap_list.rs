@@ -53,6 +53,7 @@ impl GapRecord {
         self.to_ms = self.to_ms.max(next.to_ms);
         let last = self.after_record.max(self.ends_after_record).max(next.after_record).max(next.ends_after_record);
         self.after_record = self.after_record.min(next.after_record);
+        self.begun_by_record = self.begun_by_record.into_iter().chain(next.begun_by_record).min();
         self.ends_after_record = last.filter(|_| last != self.after_record);
         self.books_valid_ms = None;
         true

@@ -74,6 +74,9 @@ pub struct Checkpoint {
     pub at_ms: u64,
     /// How far the writer's clock was ahead of Kafka's, if that is known. The other times then hold by both clocks.
     pub clock_ahead_ms: Option<i64>,
+    /// The furthest that it has been behind at a checkpoint of this epoch, if it has been.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock_behind_ms_max: Option<u64>,
     pub complete: Intervals,
     /// The periods that earlier checkpoints may list, and that are not complete after all.
     #[serde(skip_serializing_if = "Intervals::is_empty")]
@@ -141,7 +144,10 @@ pub struct GapRecord {
     /// The last record before the gap, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_record: Option<RecordOrder>,
-    /// A later record that still precedes its end, if one is known.
+    /// An upper bound of `after_record`. No later record precedes the gap, even if a standby's clock has dated it earlier.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub begun_by_record: Option<RecordOrder>,
+    /// A record after `after_record` that still precedes its end, if one is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ends_after_record: Option<RecordOrder>,
     /// The first record of each partition that lists the gap.
@@ -179,6 +185,7 @@ impl Default for GapRecord {
             symbols: BTreeSet::new(),
             numbers: BTreeMap::new(),
             after_record: None,
+            begun_by_record: None,
             ends_after_record: None,
             offsets: TopicOffsets::new(),
             revision: 0,
@@ -325,8 +332,8 @@ mod tests {
     /// Persisted: docs/checkpoints.md describes these texts.
     #[test]
     fn golden_records() {
-        let checkpoint = r#"{"connector":"c","epoch":7,"part":1,"at_ms":90,"clock_ahead_ms":0,"complete":[[10,20],[30,80]],"withdrawn":[[2,4]],"through_ms":80,"interrupted":true,"began_ms":10,"searched_until_ms":10,"records":5,"start_offsets":{"t":{"0":0}},"end_offsets":{"t":{"0":9}},"gap_count":1,"flagged":[{"from_ms":20,"to_ms":30,"cause":"not_subscribed"}],"unflagged":[{"from_ms":2,"to_ms":4,"cause":"symbol_refused"}],"last_records":[{"cursor":"c9","record":[7,5],"fingerprint":"000000000000000000000000000000ff","subscription":3,"index":5}],"has_positions":true}"#;
-        let gap = r#"{"from_ms":20,"to_ms":30,"cause":"missing_numbers","symbols":["A"],"numbers":{"A":[[5,8]]},"after_record":[7,2],"ends_after_record":[7,3],"offsets":{"t":{"0":4}},"revision":3,"filled":true,"covers":"all","verified":["A"],"unconfirmed":["B"],"written":3,"problem":"late","has_books":true,"books_valid_ms":35}"#;
+        let checkpoint = r#"{"connector":"c","epoch":7,"part":1,"at_ms":90,"clock_ahead_ms":0,"clock_behind_ms_max":600,"complete":[[10,20],[30,80]],"withdrawn":[[2,4]],"through_ms":80,"interrupted":true,"began_ms":10,"searched_until_ms":10,"records":5,"start_offsets":{"t":{"0":0}},"end_offsets":{"t":{"0":9}},"gap_count":1,"flagged":[{"from_ms":20,"to_ms":30,"cause":"not_subscribed"}],"unflagged":[{"from_ms":2,"to_ms":4,"cause":"symbol_refused"}],"last_records":[{"cursor":"c9","record":[7,5],"fingerprint":"000000000000000000000000000000ff","subscription":3,"index":5}],"has_positions":true}"#;
+        let gap = r#"{"from_ms":20,"to_ms":30,"cause":"missing_numbers","symbols":["A"],"numbers":{"A":[[5,8]]},"after_record":[7,2],"begun_by_record":[7,3],"ends_after_record":[7,3],"offsets":{"t":{"0":4}},"revision":3,"filled":true,"covers":"all","verified":["A"],"unconfirmed":["B"],"written":3,"problem":"late","has_books":true,"books_valid_ms":35}"#;
         let positions = r#"{"at_ms":19,"record":[7,2],"offsets":{"t":{"0":3}},"exact_since_ms":0,"archived_kinds":["00000000000000000000000000000011"],"symbols":{"A":{"kinds":[{"kind":"00000000000000000000000000000011","last":[{"at_ms":19,"record":[7,2],"fingerprint":"000000000000000000000000000000fe","number":4,"cursor":"c4"}],"earlier_cursor":"c3","earlier_cursor_ms":12}],"filled":["000000000000000000000000000000fd"],"has_more_filled":true}},"channels":{"A":{"kind":"00000000000000000000000000000011","runs":{"1":{"end":5,"first_ms":10,"last_ms":19}}}}}"#;
         let description = r#"{"cluster":"x","connector":"c-1","market":"c","created_ms":5,"revision":3,"since_ms":6,"deleted":false,"topics":["t"],"gap_topic":"g","dead_letter_topic":null,"symbols":["A"],"keyed":true,"symbol_fields":["/s"],"time_fields":["/E"],"number_field":"/t","channel_fields":["/s"],"has_snapshots":true,"update_field":"/u"}"#;
         for (key, text) in [

@@ -82,7 +82,12 @@ impl StreamOwner {
     }
 
     /// Returns that state. It precedes any ack that is due.
-    pub(crate) fn next_ledger(&mut self, gaps: &GapLog, complete_through_ms: Option<u64>) -> Option<OwnerLedger> {
+    pub(crate) fn next_ledger(
+        &mut self,
+        gaps: &GapLog,
+        complete_through_ms: Option<u64>,
+        now_ms: u64,
+    ) -> Option<OwnerLedger> {
         let standby = self.standby.as_mut()?;
         let state = (self.merge.complete_through_ms(), standby.mark_wanted_ms, gaps.revision(), self.books_revision);
         let sent_revision = standby.ledger_sent.replace(state).map_or(0, |(.., revision)| revision);
@@ -93,6 +98,7 @@ impl StreamOwner {
             complete_through_ms: complete_through_ms.map(|through_ms| gaps.bound(through_ms)),
             unbroken_since_ms: self.recorder.unbroken_since_ms(),
             unrecorded_since_ms: self.recorder.unrecorded_since_ms(),
+            refused_through_ago_ms: self.symbols.through_ms().map(|through_ms| now_ms.saturating_sub(through_ms)),
             // The standby does not have the messages that filled a gap.
             unwritten: gaps.unwritten().filter(|gap| !gap.filled).collect(),
             mark_wanted_ms: standby.mark_wanted_ms,

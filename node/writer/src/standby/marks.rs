@@ -69,7 +69,8 @@ impl StreamStandby {
         })
     }
 
-    pub(crate) fn receive_ledger(&mut self, mut ledger: OwnerLedger) {
+    pub(crate) fn receive_ledger(&mut self, mut ledger: OwnerLedger, now_ms: u64) {
+        self.refused_through_ms = ledger.refused_through_ago_ms.map(|ago_ms| now_ms.saturating_sub(ago_ms));
         if ledger.books.is_none() && ledger.books_revision == self.owner_ledger.books_revision {
             ledger.books = self.owner_ledger.books.take();
         }

@@ -8,7 +8,7 @@ use crate::{
     completeness::GapCause,
     event::Event,
     fill::{FillContext, FillError, Filler, SKEW_MS},
-    gaps::refusals::Connection,
+    gaps::refusals::{Connection, RefusedSymbols},
     history::GapRecord,
     io::{Now, WriterOutput},
 };
@@ -132,15 +132,16 @@ impl WriterStream {
             return;
         }
         owner.symbols.reviewed_ms = owner.symbols.reviewed_ms.max(start_ms);
-        for ((from_ms, to_ms), symbols) in
-            owner.symbols.review(&connections, through_ms.max(start_ms.unwrap_or(0)), now.ms())
+        let last_sequence = owner.merge.next_sequence() - 1;
+        for ((from_ms, to_ms), RefusedSymbols { symbols, sequence }) in
+            owner.symbols.review(&connections, through_ms.max(start_ms.unwrap_or(0)), last_sequence, now.ms())
         {
             let [from_ms, to_ms] = [from_ms, to_ms].map(|at_ms| owner.clock.wall_ms(at_ms, now));
             // A record that a standby has stamped with a later time is not after the gap either.
-            let ends_after_record =
-                (now.wall_ms() < to_ms + SKEW_MS).then(|| (owner.epoch.0, owner.merge.next_sequence() - 1));
+            let ends_after_record = (now.wall_ms() < to_ms + SKEW_MS).then_some((owner.epoch.0, last_sequence));
+            let begun_by_record = Some((owner.epoch.0, sequence));
             let gap = GapRecord::new(from_ms, to_ms, GapCause::SymbolRefused);
-            self.reporter.symbol_gap(GapRecord { symbols, ends_after_record, ..gap }, now);
+            self.reporter.symbol_gap(GapRecord { symbols, begun_by_record, ends_after_record, ..gap }, now);
         }
     }
 

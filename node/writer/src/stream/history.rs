@@ -276,6 +276,8 @@ impl WriterStream {
             let value = Some(HistoryRecord::Positions(positions));
             owner.recorder.enqueue(HistoryEntry { key: POSITIONS_KEY.to_owned(), value });
         }
+        let part = &mut owner.recorder.part;
+        part.clock_behind_ms_max = part.clock_behind_ms_max.max(self.reporter.clock.behind_ms(now));
         let checkpoint = Checkpoint {
             at_ms: now.wall_ms(),
             clock_ahead_ms: self.reporter.clock.ahead_ms(now),
@@ -364,6 +366,7 @@ impl WriterStream {
             }
         };
         self.history.recall = Recall::Done;
+        history.checkpoints.values().for_each(|it| self.reporter.clock.note_behind(it.clock_behind_ms_max));
         let last = history.checkpoints.values().rfind(|it| it.epoch < epoch.0 && it.through_ms.is_some());
         let stored = history.positions.get(POSITIONS_KEY).filter(|_| last.is_some_and(|it| it.has_positions)).cloned();
         let flagged = last.map(|last| last.flagged.clone()).unwrap_or_default();

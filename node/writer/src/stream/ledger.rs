@@ -52,7 +52,7 @@ impl WriterStream {
             }
             StreamPhase::Standby(standby) => {
                 if let Some(ledger) = messages::decode(body) {
-                    standby.receive_ledger(ledger);
+                    standby.receive_ledger(ledger, now.ms());
                 }
             }
             _ => {}
@@ -72,7 +72,7 @@ impl WriterStream {
             .map(|_| self.complete_through_ms(now));
         match &mut self.phase {
             StreamPhase::Owner(owner) => {
-                owner.next_ledger(&self.reporter.gaps, through_ms?).map(|it| messages::encode(&it))
+                owner.next_ledger(&self.reporter.gaps, through_ms?, now.ms()).map(|it| messages::encode(&it))
             }
             StreamPhase::Standby(standby) if self.has_marks => {
                 let marks = standby.next_marks(now.ms())?;

@@ -47,6 +47,8 @@ pub(crate) struct InitPhase {
     pub(crate) is_reconciled: bool,
     /// The time through which the former owner or its records say that the topic is complete, in Unix milliseconds.
     pub(crate) complete_through_ms: Option<u64>,
+    /// See [`StreamStandby::refused_through_ms`].
+    pub(crate) refused_through_ms: Option<u64>,
     /// The topic has times that are ahead of this node's clock.
     pub(crate) is_clock_doubtful: bool,
     pub(crate) history: Box<HistoryStart>,
@@ -64,6 +66,7 @@ impl InitPhase {
             lacking: None,
             is_reconciled: false,
             complete_through_ms: None,
+            refused_through_ms: None,
             is_clock_doubtful: false,
             history: Box::default(),
         }

@@ -101,7 +101,8 @@ impl WriterStream {
         self.exclusive.begin(self.suspension.is_active(now.ms()), now.ms());
         let lacking = standby.lacking();
         let acked = standby.tail_offsets().cloned();
-        let StreamStandby { mut retention, received_at_ms, discarded_at_ms, owner_ledger, .. } = standby;
+        let StreamStandby { mut retention, received_at_ms, discarded_at_ms, owner_ledger, refused_through_ms, .. } =
+            standby;
         retention.owner_gone();
         // Records acked before the owner aligned a subscription may be among its frames, so read further back.
         let tail_from = match acked {
@@ -118,6 +119,7 @@ impl WriterStream {
             discarded_at_ms,
             lacking,
             complete_through_ms: owner_ledger.complete_through_ms,
+            refused_through_ms,
             history: Box::new(HistoryStart {
                 unrecorded_since_ms: owner_ledger.unrecorded_since_ms,
                 unbroken_since_ms: owner_ledger.unbroken_since_ms,

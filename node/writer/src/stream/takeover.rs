@@ -151,7 +151,9 @@ impl WriterStream {
 
         let mut owner = StreamOwner::new(epoch, &self.settings, merge, offsets, payload_bytes_max);
         owner.clock = clock;
-        owner.symbols.reviewed_ms = through_ms;
+        // A clock that is behind places `through_ms` too late, perhaps after the end of a refusal.
+        let refused_through_ms = init.refused_through_ms.filter(|_| init.redundant.is_some()).unwrap_or(u64::MAX);
+        owner.symbols.reviewed_ms = through_ms.map(|through_ms| through_ms.min(refused_through_ms));
         owner.duplicates_max = duplicates_max;
         owner.order = self.numbers.take();
         if let Some(order) = &mut owner.order {

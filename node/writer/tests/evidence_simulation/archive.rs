@@ -35,8 +35,8 @@ pub(crate) enum Whim {
 #[derive(Debug, Default)]
 pub(crate) struct Archive {
     pub(crate) behaves: bool,
-    /// The symbol and the number of a trade that no answer has.
-    pub(crate) withheld: Option<(usize, u64)>,
+    /// The symbols and the numbers of the trades that no answer has.
+    pub(crate) withheld: Vec<(usize, u64)>,
     /// How many answers have lacked a message that their request covered.
     pub(crate) denials: HashMap<usize, u32>,
     /// The messages that an answer has lacked between two that it had.
@@ -93,7 +93,10 @@ impl Archive {
                 && asked_ms.is_some_and(|at_ms| now_ms < at_ms + REPEAT_MS_MAX);
             self.denied_in_a_part.extend(self.lacked.iter().filter(|it| !self.sent.contains(it)));
             self.lacked = self.covered.iter().filter(|it| is_repeat && !self.sent.contains(it)).copied().collect();
-            self.covered = select(request, (from, to), u64::MAX, plan, venue);
+            // A request without a last block covers the present, although the answer stops at the archive's limit.
+            let is_open = plan.access.addressing == Addressing::Cursor
+                && matches!(&request.range, ArchiveRange::Window(window) if window.to_cursor.is_none());
+            self.covered = select(request, (from, if is_open { u64::MAX } else { to }), u64::MAX, plan, venue);
             self.covered.iter().for_each(|index| *self.denials.entry(*index).or_default() += 1);
             self.sent.clear();
         }
@@ -111,7 +114,7 @@ impl Archive {
         }
         let delay_ms = plan.delay_ms.max(if let Whim::Late(by_ms) = whim { by_ms } else { 0 });
         let mut all = select(request, (from, to), now_ms - delay_ms, plan, venue);
-        all.retain(|index| self.withheld != Some((venue.messages[*index].symbol, venue.messages[*index].number)));
+        all.retain(|index| !self.withheld.contains(&(venue.messages[*index].symbol, venue.messages[*index].number)));
         let (mut items, mut next) = page_of(all, page, plan);
         match whim {
             Whim::Empty => (items, next) = (Vec::new(), None),

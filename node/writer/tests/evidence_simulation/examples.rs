@@ -1,4 +1,4 @@
-//! Single cases that the seeds draw rarely or never. The archive answers for a busy and a quiet symbol at once.
+//! Single cases that the seeds draw rarely or never. The venue has a busy and a quiet symbol.
 
 use twinfeed_dedup::Distinct;
 use twinfeed_writer::fill::{Addressing, PageOrder};
@@ -50,7 +50,7 @@ fn a_number_that_a_filled_gap_lacks_is_a_gap_from_the_next_record_of_its_channel
         [(Addressing::Period, 15_000), (Addressing::Period, 35_000), (Addressing::Cursor, 15_000)]
     {
         let mut cluster = cluster(addressing);
-        cluster.archive.withheld = Some((QUIET, 2));
+        cluster.archive.withheld = vec![(QUIET, 2)];
         trade_after(&mut cluster, first_ms);
         trade_after(&mut cluster, 40_000);
         cluster.start_all();
@@ -65,13 +65,42 @@ fn a_number_that_a_filled_gap_lacks_is_a_gap_from_the_next_record_of_its_channel
         cluster.run_ms(3_000);
         assert_eq!(open_gaps(&cluster), [r#"{"BBB":[[2,3]]}"#], "{addressing:?}, {first_ms}");
 
-        cluster.archive.withheld = None;
+        cluster.archive.withheld.clear();
         cluster.run_ms(90_000);
         assert_eq!(open_gaps(&cluster), [""; 0], "{addressing:?}, {first_ms}");
         let payloads = cluster.kafka.records.iter().map(|it| &it.record.payload);
         let quiet = payloads.filter(|it| member(it, "s") == Some(NAMES[QUIET]));
         assert_eq!(quiet.filter_map(|it| number(it, "n")).collect::<Vec<_>>(), [1, 3, 2]);
     }
+}
+
+#[test]
+fn without_a_record_on_one_side_of_a_gap_an_answer_must_have_the_record_nearest_to_that_side() {
+    // The trade at 40 s is lost. The gap includes the moments before the outage, and the start of the next subscription.
+    let cases: [(&[u64], &[u64], &str); 4] = [
+        (&[29_800, 40_000, 55_000], &[1, 2], "the first record lies within the gap"),
+        (&[40_000, 55_000, 55_500], &[1, 2], "the first record follows the gap"),
+        (&[10_000, 40_000, 52_000], &[2, 3], "the last record lies within the gap"),
+        (&[40_000, 52_000], &[1, 2], "the only record lies within the gap"),
+    ];
+    let outcomes = cases.map(|(trades_ms, withheld, case)| {
+        let mut cluster = cluster(Addressing::Period);
+        (cluster.plan.distinct, cluster.plan.access.is_per_symbol) = (Distinct::All, true);
+        cluster.archive.withheld = withheld.iter().map(|number| (QUIET, *number)).collect();
+        trades_ms.iter().for_each(|at_ms| trade_after(&mut cluster, *at_ms));
+        cluster.start_all();
+        cluster.run_ms(30_000);
+        cluster.outage(20_000);
+        cluster.run_ms(60_000);
+        let open_while_withheld = open_gaps(&cluster).len();
+        cluster.archive.withheld.clear();
+        cluster.run_ms(150_000);
+        let payloads = cluster.kafka.records.iter().map(|it| &it.record.payload);
+        let records = payloads.filter(|it| member(it, "s") == Some(NAMES[QUIET])).count();
+        let sent = cluster.venue.messages.iter().filter(|it| it.symbol == QUIET).count();
+        (case, open_while_withheld, open_gaps(&cluster).len(), records == sent)
+    });
+    assert_eq!(outcomes, cases.map(|(.., case)| (case, 1, 0, true)));
 }
 
 #[test]
