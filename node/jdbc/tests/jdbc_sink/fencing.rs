@@ -8,7 +8,7 @@ use std::{
 };
 
 use tokio::sync::oneshot;
-use twinfeed_connectors::{Advance, Position, SinkBatch, TopicPartition};
+use twinfeed_connectors::{Advance, Position, SinkBatch, TaskError, TopicPartition};
 
 use crate::jdbc_sink::site::*;
 
@@ -175,14 +175,22 @@ fn one_batch_moves_the_positions_of_several_partitions_in_either_direction() {
 fn tasks_that_start_together_create_and_extend_their_tables_once() {
     for site in servers() {
         let barrier = Barrier::new(4);
-        let run = |partition| {
-            barrier.wait();
+        let attempt = |partition| {
             let mut writer = site.claim(CREATE, TopicPartition { topic: "t".into(), partition }, 1)?;
-            for message in [format!(r#"{{"id":{partition}}}"#), format!(r#"{{"id":{partition},"v":"x"}}"#)] {
+            let messages = [format!(r#"{{"id":{partition}}}"#), format!(r#"{{"id":{partition},"v":"x"}}"#)];
+            for message in &messages[writer.next() as usize..] {
                 assert_eq!(writer.put(&[message])?, []);
                 writer.commit()?;
             }
-            Ok::<_, twinfeed_connectors::TaskError>(())
+            Ok::<_, TaskError>(())
+        };
+        // MySQL can end concurrent definitions of one table with a deadlock. A node then opens the task again.
+        let run = |partition| {
+            barrier.wait();
+            let mut results = (0..5).map(|_| attempt(partition));
+            let result =
+                results.find(|it| !matches!(it, Err(TaskError::Unavailable(why)) if why.contains("error 1213")));
+            result.expect("every attempt has ended in a deadlock")
         };
         thread::scope(|scope| {
             [0, 1, 2, 3].map(|it| scope.spawn(move || run(it))).map(|it| it.join().unwrap().unwrap())
