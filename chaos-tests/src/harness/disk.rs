@@ -79,6 +79,11 @@ impl Disk {
         fs::remove_file(self.at.join(BALLAST)).context("no ballast")
     }
 
+    /// Lets an in-memory disk grow to half of the machine's memory.
+    pub(crate) fn enlarge(&self) -> Result<()> {
+        run("mount", &["-o", "remount,size=50%", &self.at.display().to_string()]).map(drop)
+    }
+
     /// Simulates a power failure: unsynced data is lost.
     pub fn lose_power(&self) -> Result<()> {
         run("python3", &["-c", CUT, &self.at.display().to_string()])?;

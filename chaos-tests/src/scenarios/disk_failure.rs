@@ -57,6 +57,8 @@ impl Scenario for DiskFailure {
         if let Some(disk) = &disk {
             self.start_on_full_disk(fixture, &victim)?;
             disk.free_space()?;
+            // The node must catch up with the writes that the others accepted while it stopped. A faster machine makes more of them.
+            disk.enlarge()?;
         }
         fixture.cluster.start_node(&victim)?;
         fixture.cluster.wait_settled()?;
