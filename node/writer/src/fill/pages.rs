@@ -6,6 +6,7 @@ use super::{ArchiveItem, ArchivePage, ArchiveRules, PageOrder};
 
 /// An archive that limits its answers is assumed to allow at least this many items.
 pub(super) const LIMIT_MIN: usize = 10;
+const SHORT_PAGES_MAX: usize = 5;
 
 /// One series of requests that differ only in `{page}`.
 #[derive(Debug, Default)]
@@ -34,8 +35,12 @@ impl Pages {
             }
             PageOrder::LastItem => self.continue_from_item(items, &asked, rules.has_end)?,
             PageOrder::Token => {
-                self.append(items)?;
-                next.filter(|next| !["", "null", asked.as_str()].contains(&next.as_str()))
+                let next = next.filter(|next| !["", "null", asked.as_str()].contains(&next.as_str()));
+                // The last page may only repeat the end of the page before, which is all that a quiet symbol has.
+                if next.is_some() || items.len() >= LIMIT_MIN || digests(&items) != digests(&self.previous) {
+                    self.append(items)?;
+                }
+                next
             }
             PageOrder::Numbered => {
                 // Only the last page may be short. The items that another one lacks are on no page.
@@ -52,7 +57,6 @@ impl Pages {
 
     /// Adds a page that shares no item with the others, except that the feed may have repeated a message where they meet.
     fn append(&mut self, items: Vec<ArchiveItem>) -> Result<(), String> {
-        let digests = |items: &[ArchiveItem]| items.iter().map(|item| item.digest).collect::<Vec<_>>();
         if !items.is_empty() && digests(&items) == digests(&self.previous) {
             return Err("sent the same page twice; check where the request has {page}".to_owned());
         }
@@ -112,9 +116,18 @@ impl Pages {
         Ok((!is_stuck && !has_reached_present).then_some(next))
     }
 
+    /// Returns whether the last pages are all shorter than an earlier page, as they are once they have reached the present.
+    pub(super) fn follows_the_present(&self) -> bool {
+        self.pages.iter().rev().take_while(|page| (1..self.longest).contains(&page.len())).count() >= SHORT_PAGES_MAX
+    }
+
     pub(super) fn items(&self) -> impl DoubleEndedIterator<Item = &ArchiveItem> {
         self.pages.iter().flatten()
     }
+}
+
+fn digests(items: &[ArchiveItem]) -> Vec<u64> {
+    items.iter().map(|item| item.digest).collect()
 }
 
 /// Removes one item for each of these digests. A request that begins where the last one ended repeats its items.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use twinfeed_dedup::FrameKind;
 
 use super::{
-    Addressing, ArchivePage, ArchiveRange, ArchiveRules, PageOrder, Window,
+    Addressing, ArchiveItem, ArchivePage, ArchiveRange, ArchiveRules, PageOrder, Window,
     classifier::Classifier,
     pages::{LIMIT_MIN, Pages, counted, take_one},
 };
@@ -126,7 +126,7 @@ impl WindowFetch {
             self.series_bytes += message.len();
         }
         let is_joined = self.ends.iter().all(|(_, is_seen)| *is_seen);
-        if has_next && !is_joined {
+        if has_next && !is_joined && !self.has_passed_its_end(rules) {
             return Ok(());
         }
         let count = self.pages.items().count();
@@ -170,6 +170,21 @@ impl WindowFetch {
             limits.cursor_span = limits.cursor_span.map(|span| span.saturating_mul(2));
         }
         Ok(())
+    }
+
+    /// Returns whether the pages go forward in time and have passed the end that the request does not name. They would otherwise
+    /// follow a busy symbol for ever if the topic has no record of that symbol on one side of the gap.
+    fn has_passed_its_end(&mut self, rules: &ArchiveRules) -> bool {
+        if rules.has_end || rules.addressing != Addressing::Period {
+            return false;
+        }
+        let time_ms = |item: &ArchiveItem| rules.time.as_ref()?.read(item.message.as_ref()?);
+        let (first_ms, last_ms) = (self.pages.items().find_map(time_ms), self.pages.items().rev().find_map(time_ms));
+        if first_ms.is_none() && self.pages.follows_the_present() {
+            self.pages.doubt = Some("has pages without an end; set twinfeed.backfill.time.field".to_owned());
+            return true;
+        }
+        first_ms < last_ms && last_ms > Some(self.whole.to_ms)
     }
 
     /// Returns the size of the messages that are held.
@@ -286,7 +301,7 @@ fn cursor_like(other: &str, number: u128) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fill::{ArchiveItem, planning::tests::config};
+    use crate::{fill::planning::tests::config, reader::Reader};
 
     #[test]
     fn two_answers_for_a_part_do_not_outvote_one_that_had_more() {
@@ -301,6 +316,44 @@ mod tests {
             fetch.take(ArchivePage { items, ..ArchivePage::default() }, &rules, &classifier, &mut limits).unwrap();
         }
         assert_eq!((fetch.finished_parts, fetch.answer.items.len()), (1, 1));
+    }
+
+    /// Fetches until the time 100 from an archive that always has a next page. Returns the number of pages and the doubt.
+    fn follow(has_time: bool, times: impl Fn(u64) -> Vec<u64>) -> (u64, Option<String>) {
+        let time = has_time.then(|| Reader::new(|message| str::from_utf8(message).ok()?.parse().ok()));
+        let rules = ArchiveRules {
+            addressing: Addressing::Period,
+            paging: PageOrder::Token,
+            time,
+            ..ArchiveRules::by_numbers()
+        };
+        let (classifier, mut limits) = (Classifier::new(&config(), &rules), Limits::default());
+        let mut fetch = WindowFetch::new(Window { to_ms: 100, ..Window::default() }, Default::default());
+        let item = |digest: u64| ArchiveItem { digest, message: Some(digest.to_string().into()), page_value: None };
+        let mut pages = 0;
+        while let Some((_, asked)) = fetch.next(&rules, &limits).filter(|_| pages < 20) {
+            let times = times(pages);
+            let (page, next) = (asked.unwrap_or_default(), times.last().map(u64::to_string));
+            let page =
+                ArchivePage { items: times.into_iter().map(item).collect(), page, next, ..ArchivePage::default() };
+            fetch.take(page, &rules, &classifier, &mut limits).unwrap();
+            pages += 1;
+        }
+        (pages, fetch.answer.doubt)
+    }
+
+    #[test]
+    fn pages_without_an_end_do_not_follow_a_busy_symbol_for_ever() {
+        let busy = |page: u64| if page == 0 { Vec::from_iter(50..99) } else { vec![96 + 2 * page, 97 + 2 * page] };
+        assert_eq!(follow(true, busy), (3, None));
+        assert!(follow(false, busy).1.unwrap().contains("twinfeed.backfill.time.field"));
+        let newest_first = |page: u64| Vec::from_iter((50..200 - 30 * page).rev().take(30));
+        assert_eq!(follow(true, newest_first), (6, None));
+    }
+
+    #[test]
+    fn a_quiet_symbols_only_item_may_also_begin_the_next_page() {
+        assert_eq!(follow(true, |_| vec![70]), (2, None));
     }
 
     #[test]
