@@ -53,6 +53,10 @@ struct ListChange {
     is_refresh: bool,
     added: Vec<String>,
     removed: Vec<String>,
+    /// For each added symbol that a connector has got, the epoch of that connector's creation. It is `None` once a second
+    /// connector has got the symbol.
+    #[serde(default)]
+    holders: BTreeMap<String, Option<Epoch>>,
 }
 
 /// An entry of the Raft log. It needs cluster version 5.
@@ -117,7 +121,15 @@ impl Market {
         let is_change = is_creation || !added.is_empty() || !removed.is_empty();
         if is_change {
             let definition = name.to_owned();
-            self.note(ListChange { at_ms, definition, is_creation, is_refresh, added, removed });
+            self.note(ListChange {
+                at_ms,
+                definition,
+                is_creation,
+                is_refresh,
+                added,
+                removed,
+                holders: BTreeMap::new(),
+            });
         }
         if symbols.is_empty() {
             self.definitions.remove(name);
@@ -141,14 +153,23 @@ impl Market {
         self.changes.back().map_or(0, |change| change.at_ms)
     }
 
-    /// Returns since when a definition has had each of these symbols, as far as that is after `since_ms`.
-    pub fn due_ms(&self, definition: &str, symbols: &[String], since_ms: u64) -> BTreeMap<String, u64> {
-        let mut due_ms = BTreeMap::new();
-        for change in self.changes.iter().filter(|it| it.definition == definition && it.at_ms >= since_ms) {
-            let added = symbols.iter().filter(|symbol| change.is_creation || change.added.contains(symbol));
-            due_ms.extend(added.map(|symbol| (symbol.clone(), change.at_ms)));
+    /// Notes which of the added symbols a connector has.
+    pub fn note_holder(&mut self, connector: &Connector) {
+        let own: BTreeSet<String> = symbols_of(&connector.config).into_iter().collect();
+        for change in self.changes.iter_mut().filter(|it| Some(&*it.definition) == connector.definition()) {
+            for symbol in change.added.iter().filter(|symbol| own.contains(*symbol)) {
+                let holder = change.holders.entry(symbol.clone()).or_insert(Some(connector.created));
+                holder.take_if(|created| *created != connector.created);
+            }
         }
-        due_ms
+    }
+
+    /// Returns the listing time of each symbol that only this connector has had since. Another connector must not fill the time
+    /// since a listing, because it would repeat the messages of the first.
+    pub fn due_ms(&self, connector: &Connector) -> BTreeMap<String, u64> {
+        let own = self.changes.iter().filter(|it| Some(&*it.definition) == connector.definition());
+        let held = own.flat_map(|change| change.holders.iter().map(|(symbol, holder)| (symbol, *holder, change.at_ms)));
+        held.filter(|it| it.1 == Some(connector.created)).map(|(symbol, _, at_ms)| (symbol.clone(), at_ms)).collect()
     }
 
     /// Returns its lists that have begun at `from_ms` or later, latest first. The present list has held through `through_ms`.

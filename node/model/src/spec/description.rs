@@ -6,10 +6,6 @@ use twinfeed_writer::history::Description;
 use super::ConnectorSettings;
 use crate::{connector::Connector, ids::ClusterId, market::Market};
 
-/// A connector that gets a symbol at most this long after its listing is the first to have that symbol. A later connector must not
-/// fill the time since the listing, because it would repeat the messages of the first.
-const NEW_SYMBOL_MS_MAX: u64 = 45_000;
-
 pub fn describe(
     cluster: &ClusterId,
     connector: &Connector,
@@ -22,15 +18,12 @@ pub fn describe(
     let has_messages = |topic: &&String| ![gap_topic.as_ref(), dead_letter_topic.as_ref()].contains(&Some(*topic));
     let archive_time = options.archive.as_ref().and_then(|archive| archive.time.as_ref());
     let numbers = if let MessageIdentity::Numbered(fields) = &spec.identity { Some(fields) } else { None };
-    let new_since_ms = connector.updated_at_ms.saturating_sub(NEW_SYMBOL_MS_MAX);
-    let due_ms =
-        market.zip(connector.definition()).map(|(it, name)| it.due_ms(name, &options.symbols.names, new_since_ms));
     let records = &spec.records;
     let may_filter = records.conversion.contains_key(crate::spec_keys::TRANSFORMS) || records.tolerates_failures;
     let book_fields = options.books.as_ref().map(|books| books.fields());
     Description {
         due_since_ms: market.map(|market| market.since_ms),
-        due_ms: due_ms.unwrap_or_default(),
+        due_ms: market.map(|market| market.due_ms(connector)).unwrap_or_default(),
         archive_age_ms: options.archive.as_ref().map(|archive| archive.age_ms_max),
         writes_all: !may_filter && records.topics.is_none() && gap_topic.is_none() && dead_letter_topic.is_none(),
         counts_by_one: numbers.is_some_and(|fields| fields.counts_by_one()),

@@ -176,6 +176,9 @@ impl State {
             match (before, self.connectors.get(&name).cloned()) {
                 (before, Some(now)) if before.as_ref().is_none_or(|it| it.config != now.config) => {
                     self.follow_member(before.as_deref(), &now, stamp);
+                    if let Some(market) = now.market().and_then(|market| self.markets.get_mut(market)) {
+                        Arc::make_mut(market).note_holder(&now);
+                    }
                 }
                 (Some(deleted), None) => self.delete_empty_market(&deleted, stamp),
                 _ => {}
@@ -298,6 +301,21 @@ mod tests {
         assert_eq!(log.due(), "m=CD");
         log.delete("m-1");
         assert_eq!(log.due(), "");
+    }
+
+    #[test]
+    fn only_the_first_connector_of_a_new_symbol_is_due_since_its_listing() {
+        let mut log = Log::of_version(5);
+        let listings = |log: &Log, name: &str| Vec::from_iter(log.0.markets["m"].due_ms(&log.0.connectors[name]));
+        log.change("m", store(&["A"]));
+        log.put("m-1", "A");
+        log.change("m", store(&["A", "B", "C"]));
+        let listed_ms = log.1 * 10;
+        [("m-1", "A,B"), ("m-2", "C")].iter().for_each(|it| log.put(it.0, it.1));
+        assert_eq!([listings(&log, "m-1"), listings(&log, "m-2")], ["B", "C"].map(|it| [(it.to_owned(), listed_ms)]));
+        log.delete("m-2");
+        log.put("m-2", "B,C");
+        assert_eq!([listings(&log, "m-1"), listings(&log, "m-2")], [[], []]);
     }
 
     #[test]
