@@ -148,9 +148,8 @@ export class Coverage {
  * @param {string} stream
  */
 async function showProgress(progress, stream) {
-  /** @type {string[]} */
-  const notes = await ask(`api/streams/${name(stream)}`).then((answer) => answer.stream.history, () => []);
-  const note = notes.find((text) => /^(filling|the fill) /.test(text));
+  /** @type {string | null} */
+  const note = await ask(`api/streams/${name(stream)}`).then((answer) => answer.stream.fill, () => null);
   if (note && progress.textContent) show(progress, `${stream}: ${note}`);
 }
 

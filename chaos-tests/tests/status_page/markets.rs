@@ -68,6 +68,8 @@ impl PageFixture {
         self.browser.read("1 of 40 symbols shown")?;
         self.browser.press("Fill")?;
         self.browser.press("Fill")?;
+        self.browser
+            .wait("document.querySelector('dialog [role=status]')?.innerText.includes('of 39 symbols done')")?;
         self.browser.read("written from the archive.")?;
         self.browser.read("0 open gaps")?;
         self.browser.press("All connectors")

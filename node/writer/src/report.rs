@@ -179,6 +179,9 @@ pub struct HistoryStatus {
     pub open_gaps: u64,
     pub fillable_gaps: u64,
     pub oldest_gap_ms: Option<u64>,
+    /// The fillable gaps whose fill has failed only for symbols that have left the list, and the start of the oldest other gap.
+    pub delisted_gaps: u64,
+    pub oldest_fillable_ms: Option<u64>,
     /// No subscription has continued the stream since this time.
     pub interrupted_since_ms: Option<u64>,
     /// The stream is interrupted, and no new subscription delivers messages either.

@@ -149,7 +149,26 @@ pub(super) async fn run(invocation: &mut Invocation, arguments: &Arguments) -> R
         Some(error) if is_one => Err(error),
         Some(error) => Err(error.hint(format!("the coverage of {} could not be read", described(&unread)))),
         None if streams.is_empty() => Err(Status::not_found("no matching connector reads a WebSocket feed").into()),
-        None => Ok(if streams.iter().all(Stream::has_passed) { EXIT_OK } else { EXIT_FAILURE }),
+        None => {
+            let (mut definitions, mut has_passed) = (selected.definitions, true);
+            if !definitions.is_empty() {
+                let names = definitions.iter().map(|definition| definition.name.clone()).collect();
+                match verdict::definitions_pass(invocation, names, request, (arguments.strict, window)).await {
+                    Ok(have_passed) => has_passed = have_passed,
+                    // The records' headers still answer for each connector.
+                    Err(error) => {
+                        invocation.output.progress(&format!("The market's symbols cannot be judged: {error}"));
+                        (definitions, has_passed) = (Vec::new(), !arguments.strict);
+                    }
+                }
+            }
+            let is_judged = |stream: &Stream| definitions.iter().any(|it| it.connectors.contains(&stream.name));
+            Ok(if has_passed && streams.iter().all(|it| is_judged(it) || it.has_passed()) {
+                EXIT_OK
+            } else {
+                EXIT_FAILURE
+            })
+        }
     }
 }
 

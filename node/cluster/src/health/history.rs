@@ -35,12 +35,18 @@ impl Condition<'_> {
         let notes = [
             open_gaps(history, &self.connector.name),
             interruption,
-            history.fill.as_ref().map(fill),
+            self.fill_note(),
             missing_books(&history.books),
             checkpoints,
             kafka,
         ];
         notes.into_iter().flatten().chain(standbys).collect()
+    }
+
+    /// Returns the progress of the fill that is running, or why that fill is stuck.
+    #[doc(hidden)]
+    pub fn fill_note(&self) -> Option<String> {
+        self.owner()?.tally.history().fill.as_ref().map(fill)
     }
 
     /// Returns why books or fills do not get their answers.

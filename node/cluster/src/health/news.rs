@@ -58,7 +58,12 @@ fn decisive(report: &WriterReport) -> impl PartialEq + '_ {
         stand_in.as_ref().map(|stand_in| (connection(&stand_in.subscription), stand_in.aligned, stand_in.covers)),
         (delivering, aligned, redundant, covered, kafka_connected, lasting(*stalled_ms), reached),
         (lines.idle, lasting(lines.own_behind_ms), lasting(lines.standby_behind_ms)),
-        (history.open_gaps, history.interrupted_since_ms.is_some(), fill, history.checkpoint_problem.is_some()),
+        (
+            (history.open_gaps, history.delisted_gaps),
+            history.interrupted_since_ms.is_some(),
+            fill,
+            history.checkpoint_problem.is_some(),
+        ),
         (history.is_without_messages, tally.feed.awaits_data, tally.feed.unusual_silence),
         (history.books.missing > 0, history.books.problem.is_some(), history.pause.is_some()),
     )

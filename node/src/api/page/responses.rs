@@ -77,6 +77,7 @@ pub(super) struct Stream {
     open_gaps: u64,
     /// Notes on open gaps, fills, checkpoints and clocks.
     history: Vec<String>,
+    fill: Option<String>,
     topic: String,
     owner: String,
     standby: String,
@@ -242,6 +243,7 @@ impl Stream {
             note: condition.note(),
             open_gaps: report.tally.history().open_gaps,
             history: condition.history_notes(),
+            fill: condition.fill_note(),
             topic: condition.topic(),
             owner,
             standby,

@@ -167,12 +167,13 @@ impl StreamRow<'_> {
         Some(self.condition.owner()?.tally.history())
     }
 
+    /// Returns the gaps that an archive can still fill. Nobody can act on the others, so the banner leaves them out.
     fn open_gaps(&self) -> Option<OpenGaps> {
         let history = self.history()?;
         Some(OpenGaps {
-            oldest_ms: history.oldest_gap_ms?,
+            oldest_ms: history.oldest_fillable_ms.or(history.oldest_gap_ms)?,
             name: self.condition.connector.name.clone(),
-            count: history.open_gaps,
+            count: Some(history.fillable_gaps.saturating_sub(history.delisted_gaps)).filter(|count| *count > 0)?,
             is_filling: history.fill.as_ref().is_some_and(|fill| !fill.is_stuck),
         })
     }
@@ -275,7 +276,7 @@ fn totals(streams: &[StreamRow<'_>]) -> Totals {
     for stream in streams {
         totals.tasks += usize::from(!stream.condition.tasks.is_empty());
         totals.troubled += usize::from(stream.is_troubled);
-        totals.open_gaps += stream.history().map_or(0, |history| history.open_gaps);
+        totals.open_gaps += stream.open_gaps().map_or(0, |gaps| gaps.count);
         totals.rate += stream.condition.throughput().1;
         totals.waiting += stream.condition.owner().map_or(0, |owner| owner.unacked_records);
     }

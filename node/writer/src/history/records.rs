@@ -263,6 +263,15 @@ impl GapRecord {
         !matches!(self.cause, GapCause::RecordRejected | GapCause::MissingUpdates)
     }
 
+    /// Returns whether its fill has failed, and has yet to verify only symbols other than these.
+    pub(crate) fn has_failed_only_for_others(&self, symbols: &[Symbol]) -> bool {
+        let concerned = if self.symbols.is_empty() { &self.listed } else { &self.symbols };
+        let open: Vec<_> =
+            concerned.iter().filter(|it| !self.verified.contains(*it) && !self.unconfirmed.contains(*it)).collect();
+        let is_other = |name: &&Symbol| !symbols.iter().any(|symbol| symbol.eq_ignore_ascii_case(name));
+        !self.problem.is_empty() && !open.is_empty() && !symbols.is_empty() && open.iter().all(is_other)
+    }
+
     pub(crate) fn key(&self) -> String {
         format!("gap/{}-{}/{}", self.from_ms, self.to_ms, self.cause.name())
     }

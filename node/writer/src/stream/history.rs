@@ -487,11 +487,15 @@ impl WriterStream {
         }
         let is_silent = now.ms() >= self.history.next_record.1 + INTERRUPTED_MS_MIN;
         let is_member = self.settings.description.as_ref().is_some_and(|it| it.market.is_some());
+        let (delisted, fillable): (Vec<&GapRecord>, Vec<_>) =
+            open.iter().filter(is_archived).partition(|gap| gap.has_failed_only_for_others(&self.settings.symbols));
         self.reporter.set_history(HistoryStatus {
+            delisted_gaps: delisted.len() as u64,
+            oldest_fillable_ms: fillable.iter().map(|gap| gap.from_ms).min(),
             accounted_ms: through_ms.filter(|_| is_member),
             is_without_messages: owner.recorder.part.interrupted && is_silent,
             open_gaps: open.len() as u64,
-            fillable_gaps: open.iter().filter(is_archived).count() as u64,
+            fillable_gaps: (fillable.len() + delisted.len()) as u64,
             oldest_gap_ms: open.iter().map(|gap| gap.from_ms).min(),
             interrupted_since_ms: through_ms.filter(|_| owner.recorder.part.interrupted),
             fill,

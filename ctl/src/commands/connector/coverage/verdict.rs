@@ -35,20 +35,50 @@ const COLUMNS: &[Column] = &[
 /// The order in which the kinds are shown.
 const KINDS: [&str; 2] = ["trades", "books"];
 
-pub(super) async fn run(
+async fn ask(
     invocation: &mut Invocation,
-    arguments: &Arguments,
+    names: Vec<String>,
+    symbols: &[String],
     ExamineCoverageRequest { last_seconds, start_time, end_time, .. }: ExamineCoverageRequest,
-    window: WindowKind,
-) -> Result<u8, Error> {
-    let names = arguments.chosen.names().to_vec();
-    let symbols = arguments.symbols.iter().map(|symbol| symbol.trim().to_owned()).collect();
-    let request = JudgePeriodRequest { names: names.clone(), last_seconds, start_time, end_time, symbols };
+) -> Result<JudgePeriodResponse, Error> {
+    let symbols = symbols.iter().map(|symbol| symbol.trim().to_owned()).collect();
+    let request = JudgePeriodRequest { names, last_seconds, start_time, end_time, symbols };
     let send = async |channel, request| {
         MarketServiceClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX).judge_period(request).await
     };
     let call = invocation.repeatable();
-    let answer: JudgePeriodResponse = invocation.connection.call(call, request, send).await?;
+    invocation.connection.call(call, request, send).await
+}
+
+fn is_unfinished(answer: &JudgePeriodResponse, window: WindowKind) -> bool {
+    matches!(window, WindowKind::Until(end) if unix_ms(answer.end_time) < unix_ms(Some(end)))
+}
+
+/// Returns whether whole definitions pass. Their connectors' own periods cannot show that: a deleted connector has none, and a
+/// new connector has not started for some of the time.
+pub(super) async fn definitions_pass(
+    invocation: &mut Invocation,
+    names: Vec<String>,
+    request: ExamineCoverageRequest,
+    (is_strict, window): (bool, WindowKind),
+) -> Result<bool, Error> {
+    let answer = ask(invocation, names.clone(), &[], request).await?;
+    let mut shortfalls = answer.overall.iter().flat_map(|verdict| &verdict.shortfalls);
+    let has_passed =
+        !(is_strict && is_unfinished(&answer, window) || shortfalls.any(|it| fails(it, is_strict, window)));
+    let (verb, names) = (if has_passed { "pass" } else { "fail" }, names.join(" "));
+    invocation.output.progress(&format!("The market's symbols {verb}; see: wsctl connector coverage {names}"));
+    Ok(has_passed)
+}
+
+pub(super) async fn run(
+    invocation: &mut Invocation,
+    arguments: &Arguments,
+    request: ExamineCoverageRequest,
+    window: WindowKind,
+) -> Result<u8, Error> {
+    let names = arguments.chosen.names().to_vec();
+    let answer = ask(invocation, names.clone(), &arguments.symbols, request).await?;
     if let Some(kind) = arguments.kinds.iter().find(|kind| !answer.kinds.contains_key(*kind)) {
         return Err(Error::usage(
             format!("no connector of {} records {kind}", names.join(", ")),
@@ -63,7 +93,7 @@ pub(super) async fn run(
     } else {
         kinds.iter().map(|(_, it)| *it).collect()
     };
-    let is_unfinished = matches!(window, WindowKind::Until(end) if unix_ms(answer.end_time) < unix_ms(Some(end)));
+    let is_unfinished = is_unfinished(&answer, window);
     let mut shortfalls = judged.iter().flat_map(|verdict| &verdict.shortfalls);
     let has_passed = !(arguments.strict && is_unfinished || shortfalls.any(|it| fails(it, arguments.strict, window)));
     let json = json!({
