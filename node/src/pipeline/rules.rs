@@ -28,6 +28,7 @@ pub(crate) fn time_reader(field: Pointer) -> EventTimeReader {
 }
 
 pub(crate) fn partition_names(target: kafka::Target, calendar: Option<Arc<TopicCalendar>>) -> PartitionNames {
+    let label = topic_change::hash(&target.topic);
     // Nothing changes either of them.
     let topics = AssertUnwindSafe((target, calendar));
     PartitionNames::new(move |number| {
@@ -42,6 +43,7 @@ pub(crate) fn partition_names(target: kafka::Target, calendar: Option<Arc<TopicC
         };
         at.map(|at| (at.topic, at.partition))
     })
+    .with_label(topic_change::LABEL, label)
 }
 
 #[cfg(test)]

@@ -8,9 +8,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The entry of [`Offsets`] that holds a hash of the stream's own topic. No partition has this number, so a node that
 /// does not know the label never reads from it. Sent between nodes: never change the number or the hash.
-const LABEL: i32 = i32::MAX;
+pub(super) const LABEL: i32 = i32::MAX;
 
-fn hash(topic: &str) -> i64 {
+pub(super) fn hash(topic: &str) -> i64 {
     (xxh3_64(topic.as_bytes()) >> 1) as i64
 }
 

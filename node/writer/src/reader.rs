@@ -16,7 +16,7 @@ pub struct TextReader(Arc<ReadText>);
 
 /// Returns the topic and the partition that a number in [`crate::Offsets`] stands for.
 #[derive(Clone)]
-pub struct PartitionNames(Arc<Name>);
+pub struct PartitionNames(Arc<Name>, Option<(i32, i64)>);
 
 impl<T> Reader<T> {
     pub fn new(read: impl Fn(&[u8]) -> T + Send + Sync + RefUnwindSafe + 'static) -> Self {
@@ -40,7 +40,17 @@ impl TextReader {
 
 impl PartitionNames {
     pub fn new(name: impl Fn(i32) -> Option<(String, i32)> + Send + Sync + RefUnwindSafe + 'static) -> Self {
-        Self(Arc::new(name))
+        Self(Arc::new(name), None)
+    }
+
+    /// Restricts the names to offsets whose entry `number`, if they have it, is `label`. Other offsets are of a former topic.
+    #[doc(hidden)]
+    pub fn with_label(self, number: i32, label: i64) -> Self {
+        Self(self.0, Some((number, label)))
+    }
+
+    pub(crate) fn apply_to(&self, offsets: &crate::Offsets) -> bool {
+        self.1.is_none_or(|(number, label)| offsets.get(&number).is_none_or(|known| *known == label))
     }
 
     pub(crate) fn of(&self, number: i32) -> Option<(String, i32)> {

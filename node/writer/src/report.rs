@@ -199,6 +199,10 @@ pub struct HistoryStatus {
     /// Every earlier message is in the topic or in a gap. Only a market's stream reports it, because it changes all the time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accounted_ms: Option<u64>,
+    /// Nothing waits for Kafka, and the feed has been silent until this time. It is `u64::MAX` while the feed is unreachable. Only
+    /// a market's stream reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idle_until_ms: Option<u64>,
 }
 
 /// The order books that a stream fetches by HTTP.

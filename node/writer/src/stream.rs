@@ -178,6 +178,7 @@ impl WriterStream {
     /// settings, so its further frames are ignored.
     pub(crate) fn configure(&mut self, settings: StreamConfig, now: Now) {
         self.disconnected(now);
+        self.leave_topic(&settings);
         // The new connection starts with an empty inbox and no suspension.
         self.inbox = InboxProgress::default();
         self.suspension = Suspension::default();
@@ -206,6 +207,7 @@ impl WriterStream {
 
     /// Applies the settings that concern neither the connection nor the merge.
     pub(crate) fn revise(&mut self, settings: StreamConfig, now: Now) {
+        self.leave_topic(&settings);
         self.reporter.set_feeds(settings.feeds);
         self.reporter.revise(settings.revision);
         self.reporter.gaps.symbol_gaps = settings.symbol_gaps;

@@ -407,6 +407,7 @@ impl Job {
             before: last.and_then(|anchor| Some((anchor.number?, is_archived))).or(unsurveyed),
             after: part.after.values().next().map(|(anchor, _)| anchor.clone()),
             from_ms: self.bounds.from_ms.saturating_sub(expectation.rules.margin_ms),
+            to_ms: None,
             is_new: is_whole && !matches!(self.purpose, Purpose::Manual(_)),
             known,
         }

@@ -1,7 +1,7 @@
 //! Fetches the sequence numbers of one channel that the topic lacks.
 //!
 //! Between two records, the numbers say exactly what is missing. A channel without a record after the gap is followed until
-//! the archive has nothing newer. For one without a record before it, the messages' times show where the gap begins.
+//! the archive has nothing newer, or until the gap's end if it has left the list. For one without a record before it, the messages' times show where the gap begins.
 
 use std::ops::Range;
 
@@ -33,6 +33,8 @@ pub(super) struct ChannelPlan {
     pub(super) after: Option<Anchor>,
     /// The earliest time of a missing message.
     pub(super) from_ms: u64,
+    /// The latest such time, if the stream no longer has the channel. No record will then follow the gap.
+    pub(super) to_ms: Option<u64>,
     /// The channel has certainly had no record before the gap.
     pub(super) is_new: bool,
 }
@@ -58,6 +60,9 @@ pub(super) struct NumberFetch {
     asked: Range<u64>,
     /// The archive must have this number, because it or the topic has shown it.
     must_have: Option<u64>,
+    /// The lowest number that the archive has dated after `plan.to_ms`, and the most messages that one answer has had.
+    later: Option<u64>,
+    longest: usize,
     /// The start was found by time, so older messages are skipped.
     skips_older: bool,
     /// Messages without a usable time have been taken, which is right only for a channel that began in the gap.
@@ -86,6 +91,8 @@ impl NumberFetch {
             must_have: plan.before.filter(|(_, is_archived)| *is_archived).map(|(number, _)| number),
             skips_older: plan.holes.is_none() && plan.before.is_none(),
             undated: 0,
+            later: None,
+            longest: 0,
             answer: Answer::default(),
             fetched: Intervals::default(),
             is_open: [false; 2],
@@ -104,7 +111,7 @@ impl NumberFetch {
     }
 
     fn end(&self) -> Option<u64> {
-        self.plan.after.as_ref()?.number
+        self.plan.after.as_ref().and_then(|after| after.number).or(self.later)
     }
 
     fn fail(&mut self, why: String) {
@@ -170,12 +177,14 @@ impl NumberFetch {
         if self.plan.after.as_ref().is_some_and(is_misdated) {
             messages.iter_mut().for_each(|message| message.at_ms = None);
         }
+        let has_found_end = self.find_end(&messages, rules);
         let older = messages.iter().rfind(|message| message.at_ms.is_some_and(|at_ms| at_ms < self.plan.from_ms));
         let older = older.map(|message| message.numbers.end - 1);
         match self.stage {
             Stage::Probing { older: None, .. } if rules.has_latest => self.took_latest(&messages, older),
             Stage::Probing { older: known, beyond } => self.probed(messages, older, (known, beyond)),
             Stage::Descending(lowest) => self.descended(messages, older, lowest),
+            Stage::Ascending(start) if has_found_end => self.accept(messages, start..self.end().unwrap_or(u64::MAX)),
             Stage::Ascending(start) => self.ascended(messages, start),
             Stage::Done => {}
         }
@@ -184,6 +193,23 @@ impl NumberFetch {
             self.fetched = Intervals::default();
             self.fail(NEEDS_TIMES.to_owned());
         }
+    }
+
+    /// Looks for the end of the gap in a channel that has left the list. Returns whether this answer has moved that end.
+    fn find_end(&mut self, messages: &[Numbered], rules: &ArchiveRules) -> bool {
+        let Some(to_ms) = self.plan.to_ms.filter(|_| self.plan.after.is_none() && self.plan.holes.is_none()) else {
+            return false;
+        };
+        let time_ms = |message: &Numbered| rules.time.as_ref()?.read(&message.item.message);
+        let mut later = messages.iter().find(|it| time_ms(it) > Some(to_ms)).map(|it| it.numbers.start);
+        // Without times, an answer that is shorter than an earlier answer has reached the present.
+        if let Some(last) = messages.last().filter(|last| time_ms(last).is_none() && self.later.is_none()) {
+            later = (messages.len() < self.longest).then_some(last.numbers.end);
+        }
+        self.longest = self.longest.max(messages.len());
+        let later = later.filter(|number| self.later.is_none_or(|known| *number < known));
+        self.later = later.or(self.later);
+        later.is_some()
     }
 
     /// Continues from the channel's newest messages, of which `older` is the last before the gap.
@@ -210,7 +236,7 @@ impl NumberFetch {
                 let start = first.numbers.start;
                 self.is_open[0] = start > 1;
                 self.stage = Stage::Ascending(start);
-                return self.accept(messages, start..u64::MAX);
+                return self.accept(messages, start..self.later.unwrap_or(u64::MAX));
             }
             // The gap begins within this answer.
             _ if older.is_some() && older < highest => (older, older),
@@ -336,6 +362,40 @@ mod tests {
         }
         assert_eq!((fetch.problem, fetch.is_open), (None, [false, true]));
         (fetch.fetched.iter().map(|range| (range.start, range.end - 1)).collect(), requests)
+    }
+
+    #[test]
+    fn a_busy_channel_that_has_left_the_list_is_not_followed_for_ever() {
+        let time = Reader::new(|message| serde_json::from_slice::<serde_json::Value>(message).ok()?["n"].as_u64());
+        for (time, is_newest_first, last) in
+            [(Some(time.clone()), false, 150), (Some(time), true, 150), (None, false, 405)]
+        {
+            let rules = ArchiveRules { time, ..ArchiveRules::by_numbers() };
+            let fields = SequenceFields::new("/n", Predecessor::Nothing, &[]).unwrap();
+            let config = StreamConfig { identity: MessageIdentity::Numbered(fields.into()), ..config() };
+            let mut classifier = Classifier::new(&config, &rules);
+            let known = std::iter::once(0..11).collect();
+            let mut fetch = NumberFetch::new(ChannelPlan {
+                known,
+                before: Some((10, true)),
+                to_ms: Some(150),
+                ..ChannelPlan::default()
+            });
+            // Five messages are sent between two requests.
+            for newest in (390..500).step_by(5) {
+                let Some(ArchiveRange::Numbers(from, to)) = fetch.next(&rules) else { break };
+                let mut numbers = Vec::from_iter(from..=to.min(newest));
+                numbers.sort_by_key(|n| if is_newest_first { u64::MAX - n } else { *n });
+                let item =
+                    |n| ArchiveItem { digest: n, message: Some(format!(r#"{{"n":{n}}}"#).into()), page_value: None };
+                let items = numbers.into_iter().take(100).map(item).collect();
+                fetch.take(ArchivePage { items, ..ArchivePage::default() }, &rules, &mut classifier);
+            }
+            assert_eq!(
+                (&fetch.problem, fetch.fetched.iter().collect::<Vec<_>>()),
+                (&None, Vec::from_iter(Some(11..last + 1)))
+            );
+        }
     }
 
     #[test]

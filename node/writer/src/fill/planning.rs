@@ -9,6 +9,7 @@ use super::{
     scan::Bounds,
 };
 use crate::{
+    completeness::GapCause,
     frame::REFUSED_MESSAGE_PREFIX,
     history::{GapRecord, Symbol, gap_list::KeptGap},
 };
@@ -37,7 +38,13 @@ impl Filler {
 
     /// Has the records of the open gaps' symbols recognised, also if the stream no longer has those symbols.
     pub(super) fn learn_symbols(&mut self, context: &FillContext<'_>) {
-        context.owner.recorder.gaps.open().for_each(|(_, gap)| self.tracker.classifier.learn(&gap.record.listed));
+        for (_, KeptGap { record, .. }) in context.owner.recorder.gaps.open() {
+            self.tracker.classifier.learn(if record.cause == GapCause::SymbolLate {
+                &record.symbols
+            } else {
+                &record.listed
+            });
+        }
     }
 
     /// Returns the channel of a configured symbol. One that has had no record is spelled like those that have.
@@ -222,7 +229,7 @@ fn listed(gap: &GapRecord, context: &FillContext<'_>) -> BTreeSet<Symbol> {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::{Epoch, Now, StreamConfig, completeness::GapCause, fill::ArchiveRules};
+    use crate::{Epoch, Now, StreamConfig, fill::ArchiveRules};
 
     pub(in crate::fill) fn config() -> StreamConfig {
         StreamConfig {

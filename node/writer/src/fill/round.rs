@@ -138,7 +138,11 @@ impl Filler {
         let expectation = self.expectation(context);
         let was_archived = job.is_archived(expectation);
         let fetch = if self.rules.addressing == Addressing::Numbers {
-            Fetch::Numbers(Box::new(NumberFetch::new(job.channel_plan(&symbol, part, expectation))))
+            let has_left =
+                self.tracker.classifier.listed(&symbol).is_some_and(|it| !context.config.symbols.contains(&it));
+            let mut plan = job.channel_plan(&symbol, part, expectation);
+            plan.to_ms = has_left.then(|| job.bounds.to_ms.saturating_add(self.rules.margin_ms));
+            Fetch::Numbers(Box::new(NumberFetch::new(plan)))
         } else {
             let window = expectation.window(part, job.bounds);
             if self.rules.addressing == Addressing::Cursor && window.cursor.is_none() {

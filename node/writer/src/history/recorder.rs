@@ -133,7 +133,9 @@ impl Recorder {
             let ended = self.listed.values().filter(|gap| gap.to_ms <= through_ms).count();
             let is_full =
                 ended.max(self.excluded.len()) >= GAPS_PER_PART_MAX || checkpoint.lists.len() >= LISTS_PER_PART_MAX;
-            let is_over = through_ms / DAY_MS > from_ms / DAY_MS || is_full;
+            // The next part does not depend on a topic that the stream has left.
+            let has_left_topic = !self.part.end_offsets.is_empty();
+            let is_over = through_ms / DAY_MS > from_ms / DAY_MS || is_full || has_left_topic;
             if is_over && through_ms > from_ms {
                 self.begin_part(&checkpoint, through_ms);
             }
@@ -161,6 +163,7 @@ impl Recorder {
         self.part.records = 0;
         self.part.began_ms = None;
         self.part.start_offsets.clone_from(&last.end_offsets);
+        self.part.end_offsets.clear();
     }
 
     /// Takes the result of a write. Returns true if the topic has lost what was written to it before.

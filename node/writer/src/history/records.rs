@@ -124,6 +124,9 @@ pub struct Checkpoint {
     /// The furthest that the messages' own times have been ahead of the owner's clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub venue_ahead_ms: Option<u64>,
+    /// The feed has sent nothing new since `through_ms`, although its connection has answered pings until this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent_until_ms: Option<u64>,
 }
 
 /// A gap as a checkpoint names it, so that the loss of the gap's own record hides nothing.

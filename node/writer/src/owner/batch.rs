@@ -94,6 +94,11 @@ impl StreamOwner {
         Arc::new(self.in_flight[..passed].iter().filter(|record| is_due(record)).cloned().collect())
     }
 
+    /// Returns whether no record waits for Kafka.
+    pub(crate) fn has_written_all(&self) -> bool {
+        self.in_flight.is_empty() && !self.merge.has_ready()
+    }
+
     /// Returns the records in flight that were last handed to the producer.
     fn sent(&self) -> &[OutRecord] {
         &self.in_flight[..self.in_flight.partition_point(|record| record.sequence <= self.sent_through)]

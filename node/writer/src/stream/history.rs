@@ -109,8 +109,9 @@ enum Recall {
 
 pub(super) fn named_offsets(owner: &StreamOwner, config: &StreamConfig) -> TopicOffsets {
     let mut named = TopicOffsets::new();
+    let names = config.partitions.as_ref().filter(|names| names.apply_to(&owner.offsets));
     for (number, offset) in owner.offsets.iter() {
-        if let Some((topic, partition)) = config.partitions.as_ref().and_then(|names| names.of(*number)) {
+        if let Some((topic, partition)) = names.and_then(|names| names.of(*number)) {
             named.entry(topic).or_default().insert(partition, *offset);
         }
     }
@@ -159,6 +160,16 @@ impl WriterStream {
         };
         self.begin_fills(owner.epoch, through_ms.is_none(), now);
         self.holds.books.iter_mut().for_each(|books| books.begin_epoch(through_ms.is_some(), &start.books, now));
+    }
+
+    /// Keeps the offsets of the present topic for the next checkpoint, if new settings have another topic.
+    pub(super) fn leave_topic(&mut self, next: &StreamConfig) {
+        if let StreamPhase::Owner(owner) = &mut self.phase
+            && next.partitions.as_ref().is_some_and(|names| !names.apply_to(&owner.offsets))
+        {
+            let former = named_offsets(owner, &self.settings);
+            owner.recorder.part.end_offsets.extend(former);
+        }
     }
 
     /// Returns the time before which every message is in the topic or in a reported gap, by this node's clock and Kafka's.
@@ -283,7 +294,7 @@ impl WriterStream {
     /// Writes a checkpoint now. An owner's last one does not wait for the write before it.
     pub(crate) fn write_checkpoint(&mut self, now: Now) {
         self.record_gaps();
-        let through_ms = self.complete_through_ms(now);
+        let (through_ms, silent_until_ms) = (self.complete_through_ms(now), self.silent_until_ms(now));
         let StreamPhase::Owner(owner) = &mut self.phase else { return };
         if let Some(cursor) = &self.settings.cursor {
             let new = self.history.last_records.drain(..).filter_map(|it| {
@@ -314,16 +325,18 @@ impl WriterStream {
         let part = &mut owner.recorder.part;
         part.clock_behind_ms_max = part.clock_behind_ms_max.max(self.reporter.clock.behind_ms(now));
         part.venue_ahead_ms = part.venue_ahead_ms.max(self.lag.take_ahead_ms_max());
+        let former_offsets = part.end_offsets.clone();
         let checkpoint = Checkpoint {
             revision: Some(self.settings.revision),
             at_ms: now.wall_ms(),
             clock_ahead_ms: self.reporter.clock.ahead_ms(now),
             through_ms,
-            end_offsets: named_offsets(owner, &self.settings),
+            end_offsets: former_offsets.into_iter().chain(named_offsets(owner, &self.settings)).collect(),
             gap_count: self.reporter.gaps.committed_count(),
             flagged: self.reporter.gaps.flagged().to_vec(),
             unflagged: self.reporter.gaps.unwritten().collect(),
             has_positions,
+            silent_until_ms,
             ..owner.recorder.part.clone()
         };
         let entries = owner.recorder.write(checkpoint, &self.list, now.ms());
@@ -471,7 +484,7 @@ impl WriterStream {
     }
 
     fn update_history_status(&mut self, now: Now) {
-        let through_ms = self.complete_through_ms(now);
+        let (through_ms, silent_until_ms) = (self.complete_through_ms(now), self.silent_until_ms(now));
         let StreamPhase::Owner(owner) = &self.phase else { return };
         let age_ms = self.settings.archive.as_ref().map_or(0, |rules| rules.age_ms_max).max(COUNTED_MS);
         let open = owner.recorder.gaps.open().map(|(_, gap)| &gap.record);
@@ -489,7 +502,9 @@ impl WriterStream {
         let is_member = self.settings.description.as_ref().is_some_and(|it| it.market.is_some());
         let (delisted, fillable): (Vec<&GapRecord>, Vec<_>) =
             open.iter().filter(is_archived).partition(|gap| gap.has_failed_only_for_others(&self.settings.symbols));
+        let is_unreachable = owner.recorder.part.interrupted && is_silent && owner.has_written_all();
         self.reporter.set_history(HistoryStatus {
+            idle_until_ms: is_unreachable.then_some(u64::MAX).or(silent_until_ms).filter(|_| is_member),
             delisted_gaps: delisted.len() as u64,
             oldest_fillable_ms: fillable.iter().map(|gap| gap.from_ms).min(),
             accounted_ms: through_ms.filter(|_| is_member),

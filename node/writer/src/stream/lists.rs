@@ -1,4 +1,5 @@
-//! Notes which symbols an owner's connections have, and reports the new symbols that were subscribed late.
+//! Notes which symbols an owner's connections have, reports the new symbols that were subscribed late, and notices the silence
+//! that a delisting leaves.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +13,9 @@ use crate::{
 /// A connector learns of a listing a moment after its market, and the clocks of the two may differ.
 const LATE_MS_MIN: u64 = LISTING_MS_MAX - 5_000;
 
+/// Two conversions of one moment to wall-clock time differ by at most this much.
+const CONVERSION_MS: u64 = 100;
+
 impl WriterStream {
     /// Notes a mark of a connection, before the merge gets that mark. `subscribed_ms` is on the writer's clock.
     pub(super) fn note_list(&mut self, list: &SymbolList, subscribed_ms: Option<u64>, now: Now) {
@@ -21,6 +25,15 @@ impl WriterStream {
         let from_ms = if is_replayed { through_ms } else { through_ms.max(now.wall_ms_at(subscribed_ms)) };
         let (from_ms, to_ms) = self.reporter.clock.widen(from_ms, now.wall_ms());
         owner.recorder.lists.note(list, from_ms..to_ms);
+    }
+
+    /// Returns until when a feed with an idle timeout has answered pings, if it has sent no data since the stream is complete.
+    pub(super) fn silent_until_ms(&self, now: Now) -> Option<u64> {
+        let through_ms = self.as_owner().filter(|owner| owner.has_written_all())?.complete_through_ms(now)?;
+        let (alive_ms, (since_ms, delivering_ms)) = self.marks.alive_ms.zip(self.marks.delivering)?;
+        let has_proven = since_ms < u64::MAX && now.wall_ms_at(delivering_ms) <= through_ms + CONVERSION_MS;
+        let alive_ms = self.reporter.clock.earliest(now.wall_ms_at(alive_ms), now);
+        (has_proven && alive_ms > through_ms + CONVERSION_MS).then_some(alive_ms)
     }
 
     /// Takes the symbols of new settings.

@@ -110,12 +110,20 @@ fn is_adjacent(ends: &TopicOffsets, starts: &TopicOffsets) -> bool {
             .all(|(topic, starts)| starts.iter().all(|(partition, start)| *start <= end(topic, partition) + 1))
 }
 
-/// Passes the stream's records to `scan`, including all that are committed now. An error is a sentence for the operator.
+/// Passes the stream's records to `scan`, including those in its former topics and all that are committed now. An error is a
+/// sentence for the operator.
 pub async fn scan(
     options: Options,
     location: Arc<StreamLocation>,
     mut scan: Box<TopicScan>,
 ) -> Result<Box<TopicScan>, String> {
+    let location = match store::read_catalog(&options, Some(location.stream())).await {
+        Ok(catalog) => location.including(
+            catalog.stream(location.stream()).map(|it| it.topics_since(scan.from_ms, [])).unwrap_or_default(),
+        ),
+        Err(Error::Rejected { .. }) => StreamLocation::clone(&location),
+        Err(error) => return Err(format!("the checkpoint topic cannot be read: {error}")),
+    };
     read_for_owner(options, &location, scan.from_ms, move |reader| {
         let offsets = scan.offsets.clone();
         let start = ScanStart { from_ms: scan.from_ms, look_back: scan.look_back, offsets: offsets.as_ref() };

@@ -1,6 +1,6 @@
 //! The topics and partitions in which a stream's records are, according to its current configuration. Pure.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use twinfeed_model::{
     calendar::TopicCalendar,
@@ -75,6 +75,13 @@ impl StreamLocation {
                 .is_empty()
                 .then(|| description.created_ms.saturating_sub(CLOCK_MARGIN_MS)),
         })
+    }
+
+    /// Adds topics that the stream has written to under a former configuration.
+    pub(crate) fn including(&self, topics: BTreeSet<String>) -> Self {
+        let others = topics.into_iter().collect();
+        let target = self.target.including(&Target { others, ..self.target.clone() });
+        Self { target, ..self.clone() }
     }
 
     pub(crate) fn stream(&self) -> u64 {
