@@ -153,6 +153,13 @@ impl Market {
         self.changes.back().map_or(0, |change| change.at_ms)
     }
 
+    /// Returns whether the venue's own list has removed a symbol from a definition, as far as the kept changes show.
+    pub fn has_delisted(&self, definition: &str, symbol: &str) -> bool {
+        let has = |symbols: &[String]| symbols.iter().any(|it| it.eq_ignore_ascii_case(symbol));
+        let last = self.changes.iter().rfind(|it| it.definition == definition && (has(&it.removed) || has(&it.added)));
+        last.is_some_and(|change| change.is_refresh && has(&change.removed))
+    }
+
     /// Notes which of the added symbols a connector has.
     pub fn note_holder(&mut self, connector: &Connector) {
         let own: BTreeSet<String> = symbols_of(&connector.config).into_iter().collect();

@@ -16,6 +16,9 @@ pub(crate) const NUMBERS_PER_SYMBOL: &str = "twinfeed.gap.numbers.per.symbol";
 /// The key in which a connector names its market.
 #[doc(hidden)]
 pub const MARKET: &str = "wsctl.market";
+/// The key in which a definition of a market names the venue's list.
+#[doc(hidden)]
+pub const LIST_URL: &str = "twinfeed.market.symbols.url";
 
 /// Maximum number of symbols of one connector. Venues allow far fewer on one connection.
 pub const SYMBOLS_MAX: usize = 10_000;

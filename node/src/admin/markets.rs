@@ -30,7 +30,10 @@ use twinfeed_recipes::{
 };
 use twinfeed_runtime::clock::wall_ms;
 
-pub(super) use self::clients::{check_membership, keep_membership};
+pub(super) use self::{
+    clients::{check_membership, keep_membership},
+    due::ClockReading,
+};
 use super::{
     Admin, Caller, ChangeOptions, Error, Subject,
     audit::{self, AuditedChange},
@@ -251,7 +254,8 @@ impl Admin {
         expected_revision: u64,
         action: MarketAction,
     ) -> Result<(), Error> {
-        let change = MarketChange { at_ms: wall_ms(), definition: name.to_owned(), expected_revision, action };
+        let [_, at_ms] = self.times_ms();
+        let change = MarketChange { at_ms, definition: name.to_owned(), expected_revision, action };
         Error::check_outcome(self.raft.propose_market(change).await?, subject(name))
     }
 

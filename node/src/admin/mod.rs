@@ -109,6 +109,8 @@ pub struct Admin {
     probes: Arc<Semaphore>,
     /// The permits to search a stream's topics for its coverage.
     searches: Arc<Semaphore>,
+    /// This node reads it while it leads a cluster with a market.
+    kafka_clock: watch::Sender<Option<markets::ClockReading>>,
     backup_keys: Seal,
     pub(crate) events: EventLog,
     pub(crate) levels: Levels,
@@ -148,6 +150,7 @@ impl Admin {
             dial,
             probes,
             searches: Arc::new(Semaphore::new(coverage::SEARCHES_MAX)),
+            kafka_clock: watch::Sender::new(None),
             backup_keys: Seal::default(),
             events,
             levels,

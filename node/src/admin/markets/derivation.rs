@@ -88,7 +88,10 @@ fn plan<'a>(
         let is_needed = only_in(&given_up, &unrecorded).len() < given_up.len();
         let has_moved = only_in(&given_up, &definition.symbols).len() < given_up.len();
         let must_wait = existing.map(|it| Condition::of(snapshot, it)).is_some_and(|it| {
-            is_recording(&it) && (is_needed || config.is_none() && !has_accounted_for(&it, definition.changed_ms))
+            let market = state.market_of(it.connector);
+            let is_delisted = given_up.iter().all(|symbol| market.is_some_and(|it| it.has_delisted(name, symbol)));
+            let is_done = has_accounted_for(&it, definition.changed_ms, is_delisted);
+            is_recording(&it) && (is_needed || config.is_none() && !is_done)
         });
         let must_wait = must_wait && (is_needed || now_ms < definition.changed_ms + WAIT_MS_MAX);
         Step { name: named(number), existing, is_last: config.is_none() || has_moved, config, must_wait }
@@ -114,12 +117,15 @@ fn is_settled(condition: &Condition<'_>) -> bool {
     })
 }
 
-/// Returns whether a connector has written all messages before a time, as far as it can.
-fn has_accounted_for(condition: &Condition<'_>, at_ms: u64) -> bool {
+/// Returns whether a connector has written all messages before a time, as far as it can. If the venue has delisted all its
+/// symbols, no message need ever end a silence, and no subscription need ever succeed.
+fn has_accounted_for(condition: &Condition<'_>, at_ms: u64, is_delisted: bool) -> bool {
     condition.owner().is_some_and(|owner| {
         let history = owner.tally.history();
         let is_filling = history.fillable_gaps > 0 && history.fill.as_ref().is_none_or(|fill| !fill.is_stuck);
-        history.accounted_ms >= Some(at_ms) && !is_filling
+        let until_ms = history.accounted_ms.max(history.idle_until_ms.filter(|_| is_delisted));
+        // A fill waits for a connection.
+        until_ms >= Some(at_ms) && (!is_filling || until_ms == Some(u64::MAX))
     })
 }
 

@@ -33,12 +33,26 @@ struct Recorded {
     rewritten: Instant,
 }
 
+/// A reading of Kafka's clock is used for this long.
+const READING_AGE_MAX: Duration = Duration::from_secs(600);
+
+/// Kafka's time in Unix milliseconds, and two moments between which its clock showed that.
+pub(in crate::admin) type ClockReading = (u64, std::time::Instant, std::time::Instant);
+
 impl Admin {
+    /// Returns the earlier and the later of this node's time and Kafka's. A list ends only when it has by both clocks.
+    pub(super) fn times_ms(&self) -> [u64; 2] {
+        let reading = self.kafka_clock.borrow().filter(|(_, sent, _)| sent.elapsed() < READING_AGE_MAX);
+        let since_ms = |moment: std::time::Instant| moment.elapsed().as_millis() as u64;
+        let own_ms = wall_ms();
+        reading.map_or([own_ms; 2], |(kafka_ms, sent, received)| {
+            [own_ms.min(kafka_ms + since_ms(sent)), own_ms.max(kafka_ms + since_ms(received))]
+        })
+    }
+
     pub(super) async fn record_due_lists(&self) {
         let Some(options) = self.kafka.as_deref() else { return };
         let mut recorded: BTreeMap<String, Recorded> = BTreeMap::new();
-        // How far this node's clock is ahead of Kafka's.
-        let mut ahead_ms = 0;
         loop {
             tokio::time::sleep(EVERY).await;
             let Some(state) = self.state_as_leader() else {
@@ -55,7 +69,7 @@ impl Admin {
             };
             let names: Vec<String> = state.markets().iter().filter(is_due).map(|(name, _)| name.clone()).collect();
             // A list that a quorum confirms after this time has held until it.
-            let through_ms = wall_ms().saturating_sub(ahead_ms);
+            let [through_ms, _] = self.times_ms();
             if !names.is_empty()
                 && let Ok(state) = self.raft.read().await
             {
@@ -65,21 +79,21 @@ impl Admin {
                 for (name, result) in names.iter().zip(join_all(writes).await) {
                     let Some((known, clock)) = result else { continue };
                     recorded.insert(name.clone(), known);
-                    ahead_ms = clock.unwrap_or(ahead_ms);
+                    self.kafka_clock.send_modify(|reading| *reading = clock.or(*reading));
                 }
             }
         }
     }
 }
 
-/// Writes a market's lists that Kafka may lack. Also returns how far this node's clock is certainly ahead of Kafka's.
+/// Writes a market's lists that Kafka may lack. Also returns Kafka's time.
 async fn record(
     options: &kafka::Options,
     state: &State,
     name: &str,
     known: Option<Recorded>,
     through_ms: u64,
-) -> Option<(Recorded, Option<u64>)> {
+) -> Option<(Recorded, Option<ClockReading>)> {
     let market = state.markets().get(name)?;
     let now = Instant::now();
     let mut known = known.unwrap_or(Recorded { from_ms: 0, offset: -1, attempted_ms: 0, due: now, rewritten: now });
@@ -106,8 +120,5 @@ async fn record(
     // The topic has been created again.
     let is_lost = std::mem::replace(&mut known.offset, written.offset) >= written.offset;
     (known.from_ms, known.due) = if is_lost { (0, now) } else { (known.attempted_ms, known.due) };
-    let ahead_ms = written.time.map(|(kafka_ms, sent, _)| {
-        wall_ms().saturating_sub(u64::try_from(sent.elapsed().as_millis()).unwrap_or(u64::MAX)).saturating_sub(kafka_ms)
-    });
-    Some((known, ahead_ms))
+    Some((known, written.time))
 }

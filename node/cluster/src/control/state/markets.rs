@@ -9,6 +9,7 @@ use twinfeed_model::{
     command::{Command, Outcome},
     connector::Connector,
     market::{Definition, Market, MarketAction, MarketChange, SavedDefinition, only_in, symbols_of},
+    symbol_keys::LIST_URL,
     version::MARKETS_VERSION,
 };
 
@@ -130,7 +131,10 @@ impl State {
         }
         let origin = self.epoch_at(stamp.log_index);
         self.markets.entry(market.clone()).or_insert_with(|| Arc::new(Market::new(*since_ms, origin)));
-        self.set_symbols(market, name, symbols.clone(), false, stamp);
+        // Applying a definition again refreshes its list.
+        let is_unchanged = self.definition(name).is_some_and(|(_, known)| known.config == *config);
+        let is_refresh = is_unchanged && config.as_ref().is_some_and(|config| config.contains_key(LIST_URL));
+        self.set_symbols(market, name, symbols.clone(), is_refresh, stamp);
         self.change_definition(market, name, |definition| {
             if definition.config != *config {
                 (definition.config, definition.revision) = (config.clone(), stamp.log_index);
