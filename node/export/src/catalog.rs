@@ -61,9 +61,7 @@ impl CheckpointTopics {
         if let Some(stream) = streams.iter().find(|it| !args.symbols.is_empty() && !it.has_symbols) {
             bail!("{} has no twinfeed.symbol.field, so --symbols needs --symbol-field", stream.latest.connector);
         }
-        if let Some(kind) =
-            args.kinds.iter().find(|kind| !streams.is_empty() && !streams.iter().any(|it| it.has(**kind)))
-        {
+        if let Some(kind) = args.kinds.iter().find(|kind| !scope.has(**kind)) {
             bail!("no connector of {} records {}", args.names.join(", "), kind.name());
         }
         Ok((scope, streams))

@@ -121,17 +121,32 @@ impl<'a> Merge<'a> {
                 Some((source.next_ms(is_shared)?, !is_shared || index != self.last, index))
             });
             let Some((.., index)) = places.min() else { return Ok(None) };
+            let index = self.snapshot_before(index).unwrap_or(index);
             let source = &mut self.sources[index];
             let after = std::mem::replace(&mut source.ahead[1], source.series.next()?);
             let Some(row) = std::mem::replace(&mut source.ahead[0], after) else { continue };
             let (stream, had_book) = (source.index, source.continuity.has_book());
-            let is_after_gap = source.continuity.take(&row);
-            if !self.groups[source.group].is_shared || self.is_kept(index, &row, had_book) {
+            let (is_after_gap, group) = (source.continuity.take(&row), source.group);
+            // Another source of the group has supplied what this source lacks.
+            let mut others = self.sources.iter().filter(|it| it.group == group && it.index != stream);
+            let is_after_gap = is_after_gap && !others.any(|it| it.continuity.has_book_until(row.at_ms));
+            if !self.groups[group].is_shared || self.is_kept(index, &row, had_book) {
                 self.last = index;
                 self.check(index, &row);
                 return Ok(Some(MergedRow { stream, is_after_gap, row }));
             }
         }
+    }
+
+    /// Returns another source whose next rows are a snapshot and a copy of this source's next row. The snapshot must come first,
+    /// or that update would be needed twice.
+    fn snapshot_before(&self, index: usize) -> Option<usize> {
+        let Source { ahead, group, .. } = &self.sources[index];
+        let next = ahead[0].as_ref().filter(|next| next.kind != Kind::Snapshot && self.groups[*group].is_shared)?;
+        self.sources.iter().position(|other| {
+            let [Some(snapshot), Some(update)] = &other.ahead else { return false };
+            other.group == *group && snapshot.kind == Kind::Snapshot && update.fingerprint == next.fingerprint
+        })
     }
 
     /// Decides about a row of a shared group.
@@ -174,8 +189,9 @@ impl<'a> Merge<'a> {
         {
             group.book = (first <= known.saturating_add(1)).then_some((last.max(known), row.at_ms));
             if group.book.is_none() {
-                continuity.break_book(last_ms);
-                self.breaks_ms.push(row.at_ms);
+                continuity.break_book(last_ms.min(row.at_ms));
+                // If the venue has set its clock back, the updates in between may belong to the next period.
+                self.breaks_ms.extend((last_ms <= row.at_ms).then_some(row.at_ms));
             }
         }
     }

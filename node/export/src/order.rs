@@ -77,7 +77,9 @@ impl<'a> Series<'a> {
     }
 
     fn precedes(&self, (filled, number): (&Row, Option<Number>), (live, live_number): (&Row, Option<Number>)) -> bool {
-        let gap = self.gaps.iter().find(|gap| (gap.from_ms..=gap.to_ms).contains(&filled.at_ms));
+        // An outage and the hole that it has left in the numbers are two gaps.
+        let gaps = self.gaps.iter().filter(|gap| (gap.from_ms..=gap.to_ms).contains(&filled.at_ms));
+        let follows_gap = gaps.map(|gap| follows(live, gap)).max();
         if let Some((channel, number)) = number {
             if let Some((_, live_number)) = live_number.filter(|(live_channel, _)| *live_channel == channel) {
                 return number < live_number;
@@ -85,14 +87,14 @@ impl<'a> Series<'a> {
             // The feed dates a message later than the archive does, so its predecessor may still follow.
             match self.last_numbers.get(&channel) {
                 Some(last) if last.saturating_add(1) < number => return false,
-                None if !gap.is_some_and(|gap| follows(live, gap)) => return false,
+                None if follows_gap != Some(true) => return false,
                 _ => {}
             }
         }
         if is_dated(filled) && is_dated(live) && filled.at_ms != live.at_ms {
             return filled.at_ms < live.at_ms;
         }
-        gap.map_or(filled.at_ms + NEAR_MS < live.at_ms, |gap| follows(live, gap))
+        follows_gap.unwrap_or(filled.at_ms + NEAR_MS < live.at_ms)
     }
 }
 

@@ -13,6 +13,7 @@ use super::*;
 use crate::{
     Args,
     gaps::{Continuity, FirstRecords},
+    merge::{Merge, Source},
     selection::Selection,
     spool::Spool,
 };
@@ -24,7 +25,8 @@ fn mix(number: u64) -> u64 {
 fn stream(is_numbered: bool) -> Stream {
     let matches = Args::augment_args(clap::Command::new("export")).get_matches_from(["export", "c", "--follow"]);
     let number_field = is_numbered.then(|| "/t".to_owned());
-    let description = Description { number_field, update_field: Some("/u".to_owned()), ..Description::default() };
+    let update_field = Some("/u".to_owned());
+    let description = Description { number_field, update_field, has_snapshots: true, ..Description::default() };
     let latest = std::sync::Arc::new(description);
     let recorded = RecordedStream { id: 1, revisions: vec![latest.clone()], latest, end_ms: None };
     Stream::new(recorded, &Args::from_arg_matches(&matches).unwrap())
@@ -36,7 +38,7 @@ fn row(kind: Kind, sequence: u64, message: &str, event_ms: Option<u64>, received
     Row {
         kind,
         order: (1, sequence),
-        fingerprint: 0,
+        fingerprint: xxhash_rust::xxh3::xxh3_64(message.as_bytes()),
         received_us: received_ms * 1_000,
         event_ms,
         at_ms: event_ms.unwrap_or(received_ms),
@@ -47,6 +49,10 @@ fn row(kind: Kind, sequence: u64, message: &str, event_ms: Option<u64>, received
 fn gap(period: Range<u64>, after: u64, written: u64) -> CoverageRow {
     let gap = GapRecord::new(period.start, period.end, GapCause::NotSubscribed);
     CoverageRow::of_gap(&GapRecord { after_record: Some((1, after)), written, filled: true, ..gap })
+}
+
+fn label(row: Row) -> String {
+    String::from_utf8_lossy(row.bytes()).replace(['{', '"', ':', '}'], "")
 }
 
 /// Returns the exported messages, and whether their places are doubtful.
@@ -68,7 +74,6 @@ fn exported(
     }
     spool.finish().unwrap();
     let mut series = Series::new(stream, gaps, "A", spool.rows("A", 0, false), spool.rows("A", 0, true)).unwrap();
-    let label = |row: Row| String::from_utf8_lossy(row.bytes()).replace(['{', '"', ':', '}'], "");
     (std::iter::from_fn(|| series.next().unwrap()).map(label).collect(), selection.has_doubtful_places())
 }
 
@@ -177,4 +182,42 @@ fn a_gap_that_was_reported_in_parts_ends_at_its_last_new_subscription() {
     assert_eq!(flagged([1, 1, 2, 2, 2, 2, 3]), (vec![3], 15..30), "one outage");
     assert_eq!(flagged([1, 1, 2, 2, 3, 3, 3]), (vec![3, 4, 5], 15..100), "two outages");
     assert_eq!(flagged([1; 7]), (vec![2, 3, 4, 5, 6], 15..100), "a server that omits messages");
+}
+
+#[test]
+fn a_filled_trade_precedes_the_updates_after_its_outage_although_its_hole_ends_later() {
+    let hole = CoverageRow::of_gap(&GapRecord::new(900, 5_000, GapCause::MissingNumbers));
+    let outage = CoverageRow { ends_after_record: Some((1, 1)), ..gap(1_000..6_000, 1, 1) };
+    let topic = [row(Kind::Live, 2, "u1", Some(3_000), 3_010), row(Kind::Filled, 3, "t7", Some(2_000), 9_000)];
+    assert_eq!(exported(&stream(true), &topic, &[hole, outage], 0..10_000, None).0, ["t7", "u1"]);
+}
+
+/// Merges the books of two streams, in which the update `uN` is of the time 100 N. A row after a gap is marked with `!`.
+fn merged(topics: [&str; 2], gaps_of_second: &[CoverageRow]) -> String {
+    let (stream, mut spool) = (stream(false), Spool::new(tempfile::tempfile().unwrap()).unwrap());
+    for (index, topic) in topics.into_iter().enumerate() {
+        for (sequence, message) in (1..).zip(topic.split(' ')) {
+            let at_ms = 100 * message[1..].parse::<u64>().unwrap();
+            let row = match message.starts_with('s') {
+                true => row(Kind::Snapshot, sequence, message, None, at_ms + 50),
+                false => row(Kind::Live, sequence, message, Some(at_ms), at_ms + 9),
+            };
+            spool.add("A", (index, 0), &row, None).unwrap();
+        }
+    }
+    spool.finish().unwrap();
+    let source = |(index, gaps)| {
+        let series = Series::new(&stream, gaps, "A", spool.rows("A", index, false), spool.rows("A", index, true));
+        Source::new(index, &stream, series.unwrap(), Continuity::new(gaps, "A")).unwrap()
+    };
+    let mut merge = Merge::new([&[], gaps_of_second].into_iter().enumerate().map(source).collect());
+    let rows = std::iter::from_fn(|| merge.next().unwrap());
+    Vec::from_iter(rows.map(|it| label(it.row) + if it.is_after_gap { "!" } else { "" })).join(" ")
+}
+
+#[test]
+fn a_book_that_two_streams_have_gets_each_update_once_and_stays_valid_while_either_has_it() {
+    assert_eq!(merged(["s0 u1 u2 u3", "s1 u2 u3 u4"], &[]), "s0 u1 s1 u2 u3 u4");
+    let absence = CoverageRow::of_gap(&GapRecord::new(305, u64::MAX, GapCause::SymbolLate));
+    assert_eq!(merged(["s0 u1 u2 u3 u4 u5", "s1 u2 u3"], &[absence]), "s0 u1 s1 u2 u3 u4 u5");
 }

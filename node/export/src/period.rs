@@ -75,8 +75,8 @@ pub(super) fn export(args: &Args, path: &Path, topics: &Topics) -> Result<bool> 
     let mut catalog = CheckpointTopics::default();
     catalog.update(topics, args.cluster.as_deref(), |_, _, _| {})?;
     let period = from_ms.map_or_else(|| catalog.named(args).map(|scope| scope.start_ms(to_ms)), Ok)?..to_ms;
-    let (symbols, is_from_start) = (args.symbols.clone(), from_ms.is_none());
-    let question = Question { window: period.clone(), now_ms, symbols, is_from_start, ..Question::default() };
+    let (symbols, kinds, is_from_start) = (args.symbols.clone(), args.kinds.clone(), from_ms.is_none());
+    let question = Question { window: period.clone(), now_ms, symbols, kinds, is_from_start, ..Question::default() };
 
     let mut start = start::find(args, topics, &catalog, &period)?;
     let progress = Progress::begin("Checking the coverage", 0, args.quiet);
@@ -272,13 +272,13 @@ impl Export<'_> {
                 progress.step();
                 self.topics.check_stop()?;
             }
-            // Neither a list nor a record shows that a symbol without a stream was subscribed.
-            let unknown = Intervals::from_iter(
-                (indices.is_empty() && !verdict.symbols.contains_key(&symbol)).then(|| period.clone()),
-            );
-            let left_out = verdict.symbols.get(&symbol).unwrap_or(&unknown);
-            let recorded = left_out.outside(period.clone());
-            report.add_rows(&symbol, &merge, &recorded, !self.question.is_from_start && !unknown.is_empty());
+            // A listed symbol can have rows from just before its listing, or from after its delisting.
+            let is_listed = |index: &usize| streams[*index].revisions.iter().any(|it| it.symbols.contains(&symbol));
+            let not_due =
+                Intervals::from_iter((indices.is_empty() || indices.iter().any(is_listed)).then(|| period.clone()));
+            let recorded = verdict.symbols.get(&symbol).unwrap_or(&not_due).outside(period.clone());
+            let is_unknown = indices.is_empty() && !verdict.symbols.contains_key(&symbol);
+            report.add_rows(&symbol, &merge, &recorded, !self.question.is_from_start && is_unknown);
             let has_books = |it: &Stream| {
                 it.latest.has_snapshots && symbol.is_empty() != it.has_symbols && args.wants_kind(MessageKind::Books)
             };

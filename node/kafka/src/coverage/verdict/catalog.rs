@@ -89,7 +89,7 @@ impl Catalog {
         streams
     }
 
-    fn stream(&self, id: u64) -> Option<RecordedStream> {
+    pub(crate) fn stream(&self, id: u64) -> Option<RecordedStream> {
         let (mut revisions, mut end_ms) = (Vec::new(), None);
         for record in self.records(id, "description/") {
             let HistoryRecord::Description(description) = record else { continue };
@@ -140,7 +140,8 @@ impl RecordedStream {
         periods.zip(self.revisions.iter().map(|it| &**it))
     }
 
-    /// Returns the topics that can have its messages from this time on. Only checkpoints name the time-based ones.
+    /// Returns the topics that can have its messages from this time on. Only checkpoints name the time-based topics, and those
+    /// of a lost description.
     pub fn topics_since<'a>(
         &self,
         from_ms: u64,
@@ -148,9 +149,12 @@ impl RecordedStream {
     ) -> BTreeSet<String> {
         let first = self.revisions.iter().rposition(|it| it.since_ms + LISTING_MS_MAX <= from_ms).unwrap_or(0);
         let mut topics: BTreeSet<String> = self.revisions[first..].iter().flat_map(|it| it.topics.clone()).collect();
-        topics.extend(
-            checkpoints.into_iter().filter(|it| it.at_ms >= from_ms).flat_map(|it| it.end_offsets.keys().cloned()),
-        );
+        for checkpoint in checkpoints.into_iter().filter(|it| it.at_ms >= from_ms) {
+            let start_ms = checkpoint.complete.iter().next().map(|first| first.start);
+            let begins_late = start_ms.is_some_and(|ms| from_ms < ms + LISTING_MS_MAX);
+            let starts = checkpoint.start_offsets.keys().filter(|_| begins_late);
+            topics.extend(starts.chain(checkpoint.end_offsets.keys()).cloned());
+        }
         let is_it = |topic: &str, name: &Option<String>| name.as_deref() == Some(topic);
         topics.retain(|topic| {
             !self.revisions.iter().any(|it| is_it(topic, &it.gap_topic) || is_it(topic, &it.dead_letter_topic))

@@ -1,6 +1,9 @@
 //! Compares what was due with what the streams prove, and names a reason for the rest.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use twinfeed_writer::{
     completeness::GapCause,
@@ -26,6 +29,8 @@ pub struct Question {
     pub now_ms: u64,
     /// Only these symbols, which must have been recorded throughout.
     pub symbols: Vec<String>,
+    /// [`Verdict::symbols`] is about these kinds of message, or about all messages if there are none.
+    pub kinds: Vec<MessageKind>,
     /// The window begins with the recording, whenever that took effect.
     pub is_from_start: bool,
     /// How far the messages' times are known to be ahead of the nodes' clocks, and behind them.
@@ -44,8 +49,8 @@ pub fn judge(scope: &Scope, evidence: &[StreamEvidence], question: &Question) ->
     let ahead_ms = if ahead_ms < AHEAD_MS_MIN || question.is_from_start { 0 } else { ahead_ms };
     let window =
         question.window.start.saturating_sub(ahead_ms)..(question.window.end + question.behind_ms).min(question.now_ms);
-    let (findings, known, listed, verdict) = Default::default();
-    let mut judgement = Judgement { question, window, findings, known, listed, verdict };
+    let (findings, known, listed, due_symbols, verdict) = Default::default();
+    let mut judgement = Judgement { question, window, findings, known, listed, due_symbols, verdict };
     for subject in &scope.subjects {
         let own = evidence.iter().filter(|it| subject.streams.iter().any(|stream| stream.id == it.stream.id));
         let is_selective = !question.symbols.is_empty();
@@ -55,7 +60,8 @@ pub fn judge(scope: &Scope, evidence: &[StreamEvidence], question: &Question) ->
         judgement.judge_subject(subject, &proofs);
     }
     judgement.report_unlisted_symbols(scope.subjects.first().map_or("", |subject| &subject.name));
-    let Judgement { findings, mut verdict, .. } = judgement;
+    let Judgement { findings, due_symbols, mut verdict, .. } = judgement;
+    verdict.symbols.retain(|name, _| due_symbols.contains(name));
     for ((kind, ..), finding) in findings {
         verdict.of(kind).findings.push(finding);
     }
@@ -81,6 +87,8 @@ struct Judgement<'a> {
     known: Intervals,
     /// When some group with a kind of message was to record a symbol that is asked for.
     listed: BTreeMap<(Option<MessageKind>, String), Intervals>,
+    /// The symbols that some group was to record in the window.
+    due_symbols: BTreeSet<String>,
     verdict: Verdict,
 }
 
@@ -212,8 +220,11 @@ impl Judgement<'_> {
         }
         Self::excuse(case, due, &starts, &mut counted);
         let left_out = intersection(&counted.outside(self.window.clone()), known);
-        if case.kind.is_none() && !case.name.is_empty() && due.periods.within(self.window.clone()).next().is_some() {
+        let kinds = &self.question.kinds;
+        if !case.name.is_empty() && case.kind.map_or(kinds.is_empty(), |kind| kinds.contains(&kind)) {
+            // The definitions of a market get a new symbol at different times, and it counts only once all have it.
             self.verdict.symbols.entry(case.name.to_owned()).or_default().extend(left_out.iter());
+            self.due_symbols.extend(due.periods.within(self.window.clone()).next().map(|_| case.name.to_owned()));
         }
         if self.question.is_from_start {
             let first = case.sources.iter().min_by_key(|source| source.proof.began_ms);
@@ -248,11 +259,12 @@ impl Judgement<'_> {
                 counted.remove(added_ms..period.start);
             }
         }
-        // A venue refuses a symbol from when it delists it, which its list shows only at the next refresh.
+        // A venue refuses a symbol, or sends nothing for it, from when it delists it, which its list shows only at the next refresh.
         for delisted_ms in &due.delisted_ms {
             let gaps = case.sources.iter().flat_map(|source| source.proof.gaps_of(case.symbol, case.kind));
             let refusals = gaps.filter(|(gap, _)| gap.cause == GapCause::SymbolRefused && !gap.symbols.is_empty());
-            let refused: Intervals = refusals.map(|(gap, _)| gap.period()).collect();
+            let silences = case.sources.iter().filter_map(|source| source.proof.last_silence());
+            let refused: Intervals = refusals.map(|(gap, _)| gap.period()).chain(silences).collect();
             let last = refused.within(0..*delisted_ms).last().filter(|last| last.end == *delisted_ms);
             last.filter(|last| last.start + NEAR_MS >= *delisted_ms).into_iter().for_each(|last| counted.remove(last));
         }

@@ -127,6 +127,11 @@ impl<'a> Proof<'a> {
         proof.accounted.extend(unnamed.iter());
         proof.fillable.extend(unnamed.iter());
         proof.accounted.remove(now_ms..u64::MAX);
+        // A revision whose description is lost may have had another topic.
+        if let Some(first) = stream.revisions.first().filter(|first| first.since_ms > proof.began_ms) {
+            let undescribed = subject.listed_since_ms..first.since_ms + LISTING_MS_MAX;
+            [&mut proof.accounted, &mut proof.fillable].into_iter().for_each(|it| it.remove(undescribed.clone()));
+        }
         proof
     }
 
@@ -169,6 +174,14 @@ impl<'a> Proof<'a> {
         let of_owners = checkpoints.iter().filter(|it| it.revision == revision).map(|it| written_ms(it));
         let lists = subject.lists.iter().filter(|list| list.revisions.get(name).copied() == revision);
         of_owners.chain(lists.map(|list| list.through_ms)).max().unwrap_or(0)
+    }
+
+    /// Returns the silence with which a deleted stream has ended, while its connection still answered.
+    pub(super) fn last_silence(&self) -> Option<Range<u64>> {
+        let last = self.evidence.coverage.history.checkpoints.values().next_back()?;
+        let (through_ms, end_ms) = last.through_ms.zip(self.evidence.stream.end_ms)?;
+        // Only the last checkpoint says that no data has ended the silence.
+        (written_ms(last) + LISTING_MS_MAX >= end_ms).then_some(through_ms..last.silent_until_ms?)
     }
 
     pub(super) fn may_have(&self, symbol: &str) -> bool {

@@ -9,7 +9,7 @@ use std::{
 use twinfeed_model::access::Pattern;
 use twinfeed_writer::history::DueList;
 
-use super::{Catalog, RecordedStream};
+use super::{Catalog, MessageKind, RecordedStream};
 
 const NAMES_SHOWN_MAX: usize = 20;
 
@@ -187,8 +187,19 @@ impl Scope {
         }
         self.subjects.retain(|it| symbols.is_empty() || symbols.iter().any(|symbol| it.may_have(symbol)));
         let has_symbol = |it: &RecordedStream| symbols.is_empty() || symbols.iter().any(|symbol| it.may_have(symbol));
-        self.streams.retain(|it| it.exists_in(period) && has_symbol(it) && clusters.contains_key(&it.latest.cluster));
+        // A connector that is created for a listing accounts for the time since that listing.
+        let is_awaited = |it: &RecordedStream| {
+            let mut listings_ms = it.revisions.iter().flat_map(|it| it.due_ms.values());
+            period.end <= it.latest.created_ms && listings_ms.any(|at_ms| *at_ms < period.end)
+        };
+        let is_concerned = |it: &RecordedStream| it.exists_in(period) || is_awaited(it);
+        self.streams.retain(|it| is_concerned(it) && has_symbol(it) && clusters.contains_key(&it.latest.cluster));
         Ok(self)
+    }
+
+    /// Returns whether the verdict has this kind of message. A market without a known stream may have any kind.
+    pub fn has(&self, kind: MessageKind) -> bool {
+        self.subjects.iter().any(|it| it.streams.is_empty() || it.streams.iter().any(|stream| stream.has(kind)))
     }
 
     /// Returns the cluster of a result of [`Self::within`].

@@ -1,6 +1,10 @@
 //! Verdicts on imagined checkpoint topics. Times are given in seconds.
 
-use std::{collections::BTreeSet, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+};
 
 use proptest::prelude::*;
 use twinfeed_writer::{
@@ -45,11 +49,22 @@ struct Topic {
     records: Vec<(u64, String, Vec<u8>)>,
     /// It is as release 0.3.0 writes it.
     is_old: bool,
+    /// The listings that the descriptions name.
+    due_ms: BTreeMap<String, u64>,
 }
 
 impl Topic {
     fn put(&mut self, id: u64, key: String, record: &HistoryRecord) -> &mut Self {
         self.records.push((id, key, record.to_json()));
+        self
+    }
+
+    /// Sets a member of the last record.
+    fn change_last(&mut self, path: &str, value: serde_json::Value) -> &mut Self {
+        let (.., bytes) = self.records.last_mut().unwrap();
+        let mut record: serde_json::Value = serde_json::from_slice(bytes).unwrap();
+        *path.split('/').fold(&mut record, |parent, name| &mut parent[name]) = value;
+        *bytes = record.to_string().into_bytes();
         self
     }
 
@@ -77,6 +92,7 @@ impl Topic {
             has_snapshots: true,
             update_field: Some("/u".to_owned()),
             due_since_ms: (!self.is_old).then_some(1_000_000),
+            due_ms: self.due_ms.clone(),
             archive_age_ms: Some(u64::MAX),
             ..Description::default()
         };
@@ -178,6 +194,54 @@ fn a_symbol_that_is_listed_long_after_a_window_was_not_recorded_in_it() {
 }
 
 #[test]
+fn a_window_may_end_between_a_listing_and_the_creation_of_its_connector() {
+    let mut topic = Topic { due_ms: [("B".to_owned(), 2_000_000)].into(), ..Topic::default() };
+    topic.due(1_000..2_000, "A", "").due(2_000..3_000, "AB", "B");
+    topic.describe(1, (1_000, 1_000), "A").run(1, &[("A", 1_005..3_000)], &[]);
+    topic.describe(2, (2_002, 2_002), "B").run(2, &[("B", 2_007..3_000)], &[]);
+    assert_eq!(topic.trades(1_500..2_001), []);
+}
+
+#[test]
+fn a_symbol_does_not_count_while_only_one_of_two_definitions_has_it() {
+    let mut topic = with_listing(8, &[]);
+    for (period, listed) in [(1_000..2_100, "A"), (2_100..3_000, "AB")] {
+        let due = DueSymbols { symbols: symbols::<String, _>(listed), ..DueSymbols::default() };
+        let Range { start: from_ms, end: through_ms } = ms(&period);
+        let (market, definitions) = ("m".to_owned(), [("m-books".to_owned(), due)].into());
+        let list = DueList { market, since_ms: 1_000_000, from_ms, through_ms, definitions, ..DueList::default() };
+        topic.put(0, format!("due/2/{from_ms}"), &HistoryRecord::Due(Arc::new(list)));
+    }
+    assert!(topic.verdict(2_050..2_060, "").unwrap().symbols["B"].covers(ms(&(2_050..2_060))));
+    assert!(!topic.verdict(1_900..1_950, "").unwrap().symbols.contains_key("B"));
+}
+
+#[test]
+fn the_time_of_a_lost_description_is_unknown_because_its_topic_is() {
+    let mut topic = with_listing(8, &[]);
+    topic.records.retain(|(_, key, _)| key != "description/1000");
+    assert_eq!(topic.lacks(1_500..2_500, "A", MessageKind::Trades)[0].0, 1_500..2_060);
+}
+
+#[test]
+fn a_symbol_that_falls_silent_before_the_venue_delists_it_counts_until_its_last_message() {
+    for (silent_until_s, is_delisted, is_complete) in [(2_005, true, true), (1_990, true, false), (2_005, false, false)]
+    {
+        let mut topic = Topic::default();
+        topic.due(1_000..2_000, "AB", "").due(2_000..3_000, "A", "");
+        topic.change_last(
+            "definitions/m/delisted",
+            symbols::<String, Vec<_>>(if is_delisted { "B" } else { "" }).into(),
+        );
+        topic.describe(1, (1_000, 1_000), "A").run(1, &[("A", 1_005..3_000)], &[]);
+        topic.describe(2, (1_000, 1_000), "B").run(2, &[("B", 1_005..1_900)], &[]);
+        topic.change_last("silent_until_ms", (silent_until_s * 1_000).into());
+        topic.change_last("at_ms", 2_006_000.into()).delete(2, 2_006);
+        assert_eq!(topic.trades(1_500..2_500).is_empty(), is_complete, "{silent_until_s} {is_delisted}");
+    }
+}
+
+#[test]
 fn the_moment_between_a_market_and_its_first_connector_is_no_gap() {
     let mut topic = Topic::default();
     topic.due(1_000..2_000, "A", "").describe(1, (1_001, 1_001), "A").run(1, &[("A", 1_005..2_000)], &[]);
@@ -265,7 +329,7 @@ proptest! {
     ) {
         let whole = lived(&steps);
         let records = whole.records.iter().zip(&kept).filter(|(_, is_kept)| **is_kept).map(|(record, _)| record.clone());
-        let rest = Topic { records: records.collect(), is_old: false };
+        let rest = Topic { records: records.collect(), ..Topic::default() };
         for (start, length, asked) in windows {
             let complete = |topic: &Topic| {
                 let verdict = topic.verdict(start..start + length, ["", "A", "C"][asked]).unwrap_or_default();
