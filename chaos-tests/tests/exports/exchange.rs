@@ -29,7 +29,13 @@ impl Exchange {
 
     /// Applies the built-in recipe under this market's name, with the imitation in place of every host.
     pub(super) fn apply(&self, cluster: &TestCluster, keys: &[(&str, &str)]) {
-        let (_, shown) = cluster.wsctl("n1", None, &format!("recipe show {} -o json", self.recipe)).unwrap();
+        let wsctl = |arguments: &str| cluster.wsctl("n1", None, arguments).unwrap();
+        self.apply_with(cluster, wsctl, self.definitions(wsctl, keys));
+    }
+
+    /// Returns the definitions of the recipe that a `wsctl` has.
+    pub(super) fn definitions(&self, wsctl: impl Fn(&str) -> (i32, String), keys: &[(&str, &str)]) -> Vec<Value> {
+        let (_, shown) = wsctl(&format!("recipe show {} -o json", self.recipe));
         let mut definitions: Vec<Value> = serde_json::from_str(&shown.replace(&self.recipe, &self.name)).unwrap();
         for definition in &mut definitions {
             let config = definition["config"].as_object_mut().unwrap();
@@ -39,9 +45,19 @@ impl Exchange {
             }
             config.extend(keys.iter().map(|(key, value)| ((*key).to_owned(), json!(value))));
         }
+        definitions
+    }
+
+    pub(super) fn apply_with(
+        &self,
+        cluster: &TestCluster,
+        wsctl: impl Fn(&str) -> (i32, String),
+        definitions: Vec<Value>,
+    ) {
         std::fs::write(cluster.dir().join(format!("{}.json", self.name)), json!(definitions).to_string()).unwrap();
-        let (code, printed) = cluster.wsctl("n1", None, &format!("apply -f {}.json --yes", self.name)).unwrap();
-        assert!(code == 0 && !printed.contains("warning"), "{printed}");
+        let (code, printed) = wsctl(&format!("apply -f {}.json --yes", self.name));
+        let mut warnings = printed.lines().filter(|line| line.contains("warning"));
+        assert!(code == 0 && warnings.all(|it| it.contains("the subscription changes")), "{printed}");
     }
 
     pub(super) fn control(&self, command: &str) -> Value {

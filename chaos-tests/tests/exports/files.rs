@@ -144,7 +144,7 @@ fn a_topic_that_lacks_or_repeats_a_record_is_refused_although_its_checkpoints_sa
     recording.export(&arguments, 0);
     recording.cluster.terminate("n1").unwrap();
     let (bootstrap, topic) = (recording.cluster.bootstrap(), &recording.name);
-    let original = tampering::read(bootstrap, topic);
+    let original = tampering::read(bootstrap, topic, 0);
     let (chosen, marker) = (original.iter().flatten().nth(count + 25).unwrap(), None);
     let at = usize::try_from(chosen.offset()).unwrap();
     let next_marker = at + original[at..].iter().position(Option::is_none).unwrap();

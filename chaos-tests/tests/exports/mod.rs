@@ -8,4 +8,7 @@ mod lists;
 mod markets;
 mod operations;
 pub(crate) mod readers;
+mod schedule;
 mod tampering;
+mod upgrade;
+mod windows;

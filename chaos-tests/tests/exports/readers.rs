@@ -1,7 +1,7 @@
 //! Runs `twinfeed export`, and the programs that read its files.
 
 use std::{
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::Command,
     time::{Duration, UNIX_EPOCH},
 };
@@ -36,6 +36,14 @@ pub(super) fn command(cluster: &TestCluster, arguments: &str) -> Command {
     let mut command = Command::new(binary("twinfeed").unwrap());
     command.current_dir(cluster.dir()).args(["export", "--bootstrap", cluster.bootstrap()]).args(arguments.split(' '));
     command
+}
+
+/// Runs a binary in a directory, and returns its exit code and what it has printed.
+pub(super) fn run(directory: &Path, program: &str, arguments: &str) -> (i32, String) {
+    let mut command = Command::new(binary(program).unwrap());
+    command.current_dir(directory).env("WSCTL_CONFIG", directory.join("contexts.json"));
+    let output = command.args(arguments.split(' ')).output().unwrap();
+    (output.status.code().unwrap(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
 /// Returns what the command has printed.

@@ -1,9 +1,11 @@
-//! Replaces a topic of one partition by a copy in which the records keep their offsets.
+//! Damages topics behind the nodes' back.
 
 use std::time::Duration;
 
 use rdkafka::{
     ClientConfig, Message as _, Offset, TopicPartitionList,
+    admin::{AdminClient, AdminOptions, AlterConfig, ResourceSpecifier},
+    client::DefaultClientContext,
     consumer::{BaseConsumer, Consumer as _},
     error::KafkaError,
     message::OwnedMessage,
@@ -20,16 +22,18 @@ fn client(bootstrap: &str) -> ClientConfig {
 }
 
 /// Returns the committed record of each offset. A transaction marker has none.
-pub(super) fn read(bootstrap: &str, topic: &str) -> Vec<Option<OwnedMessage>> {
+pub(super) fn read(bootstrap: &str, topic: &str, partition: i32) -> Vec<Option<OwnedMessage>> {
     let consumer: BaseConsumer =
         client(bootstrap).set("group.id", topic).set("enable.partition.eof", "true").create().unwrap();
     let mut partitions = TopicPartitionList::new();
-    partitions.add_partition_offset(topic, 0, Offset::Beginning).unwrap();
+    partitions.add_partition_offset(topic, partition, Offset::Beginning).unwrap();
     consumer.assign(&partitions).unwrap();
-    let end = consumer.fetch_watermarks(topic, 0, TIMEOUT).unwrap().1;
+    let end = consumer.fetch_watermarks(topic, partition, TIMEOUT).unwrap().1;
     let mut records = vec![None; usize::try_from(end).unwrap()];
     loop {
         match consumer.poll(TIMEOUT).unwrap() {
+            // The topic may still be written.
+            Ok(message) if message.offset() >= end => return records,
             Ok(message) => records[usize::try_from(message.offset()).unwrap()] = Some(message.detach()),
             Err(KafkaError::PartitionEOF(_)) => return records,
             Err(error) => panic!("{error}"),
@@ -37,7 +41,8 @@ pub(super) fn read(bootstrap: &str, topic: &str) -> Vec<Option<OwnedMessage>> {
     }
 }
 
-/// An offset without a record gets a record of another producer.
+/// Replaces a topic of one partition by a copy in which the records keep their offsets. An offset without a record gets
+/// a record of another producer.
 pub(super) fn replace(bootstrap: &str, topic: &str, records: &[Option<&OwnedMessage>]) {
     delete_topic(bootstrap, topic).unwrap();
     wait_for("the new topic", TIMEOUT, || create_topic(bootstrap, topic, &[]).ok()).unwrap();
@@ -52,4 +57,28 @@ pub(super) fn replace(bootstrap: &str, topic: &str, records: &[Option<&OwnedMess
         producer.send(copy.timestamp(at_ms)).map_err(|(error, _)| error).unwrap();
     }
     producer.flush(TIMEOUT).unwrap();
+}
+
+fn wait<T>(future: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
+}
+
+/// Removes the oldest records of a partition, as retention does. `share` is between 0 and 1.
+pub(super) fn remove_share(bootstrap: &str, topic: &str, partition: i32, share: f64) {
+    let admin: AdminClient<DefaultClientContext> = client(bootstrap).create().unwrap();
+    let (first, end) = admin.inner().fetch_watermarks(topic, partition, TIMEOUT).unwrap();
+    let mut before = TopicPartitionList::new();
+    let offset = first + ((end - first) as f64 * share) as i64;
+    before.add_partition_offset(topic, partition, Offset::Offset(offset)).unwrap();
+    let removed = wait(admin.delete_records(&before, &AdminOptions::new())).unwrap();
+    removed.elements().iter().for_each(|element| element.error().unwrap());
+}
+
+/// Sets the largest batch that the checkpoint topic accepts. Returns false if the topic does not exist.
+pub(super) fn limit_batches(bootstrap: &str, topic: &str, bytes: &str) -> bool {
+    let admin: AdminClient<DefaultClientContext> = client(bootstrap).create().unwrap();
+    // The call resets the settings that it does not name.
+    let config = AlterConfig::new(ResourceSpecifier::Topic(topic)).set("max.message.bytes", bytes);
+    let config = config.set("cleanup.policy", "compact").set("message.timestamp.type", "LogAppendTime");
+    wait(admin.alter_configs([&config], &AdminOptions::new())).unwrap().iter().all(Result::is_ok)
 }

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from aiohttp import WSMsgType, web
 from audit import audit
 from ledger import judge
-from market import Symbol, now_ms
+from market import Clock, Symbol, now_ms
 
 TICK_S = 0.1
 BAN_S = 120
@@ -202,11 +202,14 @@ class Exchange:
                 self.add_symbol()
             case "delist":
                 self.symbols[request.query["symbol"]].is_listed = False
+            case "clock":
+                Clock.ahead_ms = int(request.query["ahead_ms"])
             case "judge":
                 return web.json_response(await asyncio.to_thread(judge, self, request.query))
             case "audit":
                 return web.json_response(await asyncio.to_thread(audit, self, request.query["file"]))
-        return web.json_response({"requests": self.requests, "violations": self.violations[:10], "listed": self.listed()})
+        symbols = {"listed": self.listed(), "symbols": list(self.symbols)}
+        return web.json_response({"requests": self.requests, "violations": self.violations[:10], **symbols})
 
     async def listen(self):
         application = web.Application()

@@ -7,8 +7,12 @@ TOP = 5
 DAY_MS = 86_400_000
 
 
+class Clock:
+    ahead_ms = 0
+
+
 def now_ms():
-    return int(time.time() * 1000)
+    return int(time.time() * 1000) + Clock.ahead_ms
 
 
 class Trade(NamedTuple):
