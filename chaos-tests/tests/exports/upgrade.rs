@@ -20,6 +20,8 @@ const BACKUP_KEY: (&str, &str) = ("TWINFEED_SECRETS__BACKUP_KEY", "0123456789abc
 /// The last release takes a list to be in effect after a minute.
 const IN_EFFECT: Duration = Duration::from_secs(62);
 
+const FILL_MS_MAX: u64 = 120_000;
+
 /// The names of a release's binaries.
 #[derive(Clone, Copy)]
 struct Release {
@@ -101,10 +103,16 @@ impl<'a> Market<'a> {
     /// Returns what is wrong with a symbol's trades in an export that is called complete, and deletes the market.
     fn false_verdict(self, window: &Range<u64>, symbol: usize) -> Option<String> {
         wait_redundant(self.cluster, "");
-        sleep_for(Duration::from_secs(20));
         let (name, file) = (&self.exchange.name, self.cluster.dir().join(format!("{}.jsonl", self.exchange.name)));
-        let (code, printed) =
-            self.release.export(self.cluster, &format!("{name} {}", bounds(window)), file.to_str().unwrap());
+        let deadline_ms = now_ms() + FILL_MS_MAX;
+        let (code, printed) = loop {
+            sleep_for(Duration::from_secs(10));
+            let question = format!("{name} {}", bounds(window));
+            let (code, printed) = self.release.export(self.cluster, &question, file.to_str().unwrap());
+            if !printed.contains("has a gap") || now_ms() > deadline_ms {
+                break (code, printed);
+            }
+        };
         assert!(code < 2, "{printed}");
         self.wsctl("connector delete {}-* --yes");
         let query = format!("judge?kind=trades&symbol={}&file={}", self.symbol(symbol), file.display());

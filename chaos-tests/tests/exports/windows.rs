@@ -35,6 +35,8 @@ pub(super) struct Checker<'a> {
     dir: &'a Path,
     bootstrap: &'a str,
     admin: &'a str,
+    /// Without it, an export reads the checkpoints of every cluster on the shared broker.
+    cluster_id: &'a str,
 }
 
 impl Checker<'_> {
@@ -49,7 +51,8 @@ impl Checker<'_> {
             || run(self.dir, "wsctl", &format!("--endpoints {} connector coverage {question} --strict", self.admin));
         let (code_before, table) = coverage();
         let file = self.dir.join(unique("window") + ".jsonl");
-        let arguments = format!("{question} --books --quiet --force --allow-loss --wait 0s -o {}", file.display());
+        let arguments =
+            format!("{question} --books --quiet --wait 0s --cluster {} -o {}", self.cluster_id, file.display());
         let (code, printed) = run(self.dir, "twinfeed", &format!("export --bootstrap {} {arguments}", self.bootstrap));
         let (printed, mut faults) = (format!("{question}: {printed}"), Vec::new());
         let is_unrecorded =
@@ -91,6 +94,7 @@ impl Run {
             exchange,
             dir: cluster.dir(),
             bootstrap: cluster.bootstrap(),
+            cluster_id: self.checkpoint_topic.trim_start_matches("twinfeed-checkpoints-"),
             admin: &cluster.node("n1").unwrap().admin,
         }
     }

@@ -61,6 +61,12 @@ pub(super) fn gather(
     }
 }
 
+/// Returns the furthest that the clock of a stream's owner is known to have been behind.
+pub(super) fn clock_behind_ms(evidence: &StreamEvidence) -> i64 {
+    let checkpoints = evidence.coverage.history.checkpoints.values();
+    checkpoints.filter_map(|it| it.clock_behind_ms_max).max().unwrap_or(0).cast_signed()
+}
+
 /// Returns why a stream's topics, which end at `ends`, may have lost records of the period other than by retention.
 pub(super) fn loss(topics: &Topics, evidence: &StreamEvidence, period: &Range<u64>, ends: &Offsets) -> Option<String> {
     if topics.options.is_any_compacted(evidence.topics.iter().map(String::as_str)) {

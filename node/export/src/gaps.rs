@@ -74,7 +74,8 @@ impl FirstRecords {
 pub(super) struct Continuity<'a> {
     /// The gaps that no row has followed yet, latest first.
     ahead: Vec<&'a CoverageRow>,
-    has_rows: bool,
+    /// The time of its last row.
+    last_ms: Option<u64>,
     invalid_since_ms: Option<u64>,
     invalid: Intervals,
 }
@@ -85,7 +86,7 @@ impl<'a> Continuity<'a> {
         let repaired = PeriodState::Gap { cause: GapCause::MissingNumbers, is_filled: true };
         let mut ahead: Vec<_> = gaps.into_iter().filter(|gap| gap.state != repaired && concerns(gap, symbol)).collect();
         ahead.sort_by_key(|gap| std::cmp::Reverse(gap.from_ms));
-        Self { ahead, has_rows: false, invalid_since_ms: Some(0), invalid: Intervals::default() }
+        Self { ahead, last_ms: None, invalid_since_ms: Some(0), invalid: Intervals::default() }
     }
 
     /// Takes the next row, and returns whether messages may be missing between it and the last one that is not filled.
@@ -103,9 +104,10 @@ impl<'a> Continuity<'a> {
         }
         self.ahead.extract_if(near.., |gap| follows(row, gap)).for_each(drop);
         if let Some(since_ms) = self.invalid_since_ms.take_if(|_| row.kind == Kind::Snapshot && !is_in_gap) {
-            self.invalid.add(since_ms..row.at_ms);
+            // A snapshot is dated by a node's clock, which may be behind the venue's.
+            self.invalid.add(since_ms..self.last_ms.map_or(row.at_ms, |last_ms| row.at_ms.max(last_ms + 1)));
         }
-        std::mem::replace(&mut self.has_rows, true) && is_after_gap
+        self.last_ms.replace(row.at_ms).is_some() && is_after_gap
     }
 
     pub(super) fn has_book(&self) -> bool {

@@ -189,9 +189,8 @@ impl<'a> Merge<'a> {
         {
             group.book = (first <= known.saturating_add(1)).then_some((last.max(known), row.at_ms));
             if group.book.is_none() {
-                continuity.break_book(last_ms.min(row.at_ms));
-                // If the venue has set its clock back, the updates in between may belong to the next period.
-                self.breaks_ms.extend((last_ms <= row.at_ms).then_some(row.at_ms));
+                continuity.break_book(last_ms);
+                self.breaks_ms.push(row.at_ms);
             }
         }
     }

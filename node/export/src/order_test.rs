@@ -221,3 +221,23 @@ fn a_book_that_two_streams_have_gets_each_update_once_and_stays_valid_while_eith
     let absence = CoverageRow::of_gap(&GapRecord::new(305, u64::MAX, GapCause::SymbolLate));
     assert_eq!(merged(["s0 u1 u2 u3 u4 u5", "s1 u2 u3"], &[absence]), "s0 u1 s1 u2 u3 u4 u5");
 }
+
+#[test]
+fn a_book_is_invalid_after_updates_that_a_clock_has_dated_outside_the_period() {
+    let stream = stream(false);
+    let mut selection = Selection::new(&stream, &[], 0..1_000, Default::default());
+    let times = [(Kind::Snapshot, 500), (Kind::Live, 900), (Kind::Live, 1_100), (Kind::Live, 800)];
+    let topic = (1..).zip(times).map(|(n, (kind, at_ms))| row(kind, n, "u1", Some(at_ms), 400 + 100 * n));
+    let rows: Vec<Row> = topic.flat_map(|row| selection.take("A", row)).flatten().collect();
+    let mut continuity = Continuity::new(&selection.breaks, "A");
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| continuity.take(row))), [false, false, true]);
+    assert_eq!(continuity.without_book(&(0..1_000)), [0..500, 800..1_000]);
+}
+
+#[test]
+fn a_snapshot_that_a_slow_clock_has_dated_makes_no_earlier_update_valid() {
+    let mut continuity = Continuity::new(&[], "A");
+    continuity.take(&row(Kind::Live, 1, "u1", Some(900), 100));
+    continuity.take(&row(Kind::Snapshot, 2, "s1", None, 110));
+    assert_eq!(continuity.without_book(&(500..1_000)), [Range { start: 500, end: 901 }]);
+}

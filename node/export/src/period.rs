@@ -162,6 +162,7 @@ impl Export<'_> {
         let mut selections: Vec<Selection<'_>> = selections.collect();
         let mut notes: Vec<(FirstRecords, RecordCheck)> = streams.iter().map(|_| Default::default()).collect();
         let (mut rows, mut delay_ms_min) = (0, None::<i64>);
+        let behind_ms: Vec<i64> = of_streams.iter().map(evidence::clock_behind_ms).collect();
         let mut add = |symbol: &str, source: (usize, i32), row: Row| {
             if !args.wants(symbol) || !streams[source.0].is_wanted(&row, args) {
                 return Ok(());
@@ -185,6 +186,8 @@ impl Export<'_> {
             check.note(place, &stamp, row.at_ms, is_in_period && args.wants(&symbol));
             if is_in_period && row.kind == Kind::Live && row.event_ms == Some(row.at_ms) {
                 let delay_ms = (row.received_us / 1_000).cast_signed() - row.at_ms.cast_signed();
+                // The checkpoints' times already allow for a node's clock that is behind.
+                let delay_ms = delay_ms.max((delay_ms + behind_ms[index]).min(0));
                 delay_ms_min = Some(delay_ms_min.map_or(delay_ms, |least_ms| least_ms.min(delay_ms)));
             }
             selections[index]
@@ -193,6 +196,7 @@ impl Export<'_> {
                 .flatten()
                 .try_for_each(|row| add(&symbol, (index, place.1), row))
         })?;
+        let mut breaks = Vec::new();
         for (index, mut selection) in selections.into_iter().enumerate() {
             selection.finish().into_iter().try_for_each(|(symbol, row)| add(&symbol, (index, -1), row))?;
             let (stream, evidence) = (&streams[index], &of_streams[index]);
@@ -203,9 +207,11 @@ impl Export<'_> {
             for problem in loss.as_deref().into_iter().chain(selection.has_doubtful_places().then_some(doubt)) {
                 report.add(format!("{}: {problem}", stream.latest.connector), |kind| stream.has(kind));
             }
+            breaks.push(selection.breaks);
         }
-        for (gaps, (firsts, _)) in gaps.iter_mut().zip(notes) {
+        for ((gaps, (firsts, _)), breaks) in gaps.iter_mut().zip(notes).zip(breaks) {
             gaps.iter_mut().for_each(|gap| firsts.locate(gap));
+            gaps.extend(breaks);
         }
         Ok(Reading { rows, gaps, delay_ms_min })
     }

@@ -6,11 +6,14 @@ use std::{
 };
 
 use twinfeed_kafka::checkpoints::CoverageRow;
-use twinfeed_writer::history::RecordOrder;
+use twinfeed_writer::{
+    completeness::GapCause,
+    history::{GapRecord, RecordOrder},
+};
 
 use super::{
     row::{Kind, Row},
-    stream::Stream,
+    stream::{MARGIN_MS, Stream},
 };
 
 /// A snapshot that was received this soon after a bound may precede an update from before the bound.
@@ -28,6 +31,10 @@ pub(super) struct Selection<'a> {
     undecided: HashMap<String, Row>,
     /// The number of filled rows without an event time, by the gap to which they are ascribed.
     undated: BTreeMap<Option<usize>, u64>,
+    /// Near a bound: each symbol's last selected row of its book, and a later row that belongs to another period.
+    book_rows: HashMap<String, (RecordOrder, Option<RecordOrder>)>,
+    /// The places at which a book lacks such rows, because the venue has set its clock back across a bound.
+    pub(super) breaks: Vec<CoverageRow>,
 }
 
 impl<'a> Selection<'a> {
@@ -38,7 +45,8 @@ impl<'a> Selection<'a> {
         period: Range<u64>,
         first_snapshots: FirstSnapshots,
     ) -> Self {
-        Self { stream, gaps, period, first_snapshots, undecided: HashMap::new(), undated: BTreeMap::new() }
+        let (undecided, undated, book_rows, breaks) = Default::default();
+        Self { stream, gaps, period, first_snapshots, undecided, undated, book_rows, breaks }
     }
 
     /// Takes a partition's next row, and returns the symbol's rows that are now known to belong to the export.
@@ -57,7 +65,29 @@ impl<'a> Selection<'a> {
         } else {
             Some(row)
         };
-        [snapshot, row].map(|row| row.filter(|row| self.belongs(symbol, row)))
+        [snapshot, row].map(|row| row.filter(|row| self.selects(symbol, row)))
+    }
+
+    fn selects(&mut self, symbol: &str, row: &Row) -> bool {
+        let belongs = self.belongs(symbol, row);
+        let is_near = [self.period.start, self.period.end].iter().any(|ms| ms.abs_diff(row.at_ms) < MARGIN_MS);
+        if !is_near || !self.stream.latest.has_snapshots || !self.stream.concerns_book(row) {
+            return belongs;
+        }
+        match self.book_rows.get_mut(symbol) {
+            Some((last, skipped)) if !belongs => *skipped = skipped.or((*last < row.order).then_some(row.order)),
+            Some((last, skipped)) => {
+                if let Some(after_record) = skipped.take().filter(|skipped| *skipped < row.order).map(Some) {
+                    let symbols = [symbol.into()].into();
+                    let gap = GapRecord::new(row.at_ms, row.at_ms + 1, GapCause::MissingUpdates);
+                    let gap = GapRecord { symbols, after_record, ends_after_record: after_record, ..gap };
+                    self.breaks.push(CoverageRow::of_gap(&gap));
+                }
+                *last = row.order;
+            }
+            None => self.book_rows.extend(belongs.then(|| (symbol.to_owned(), (row.order, None)))),
+        }
+        belongs
     }
 
     fn belongs(&self, symbol: &str, row: &Row) -> bool {

@@ -354,7 +354,9 @@ impl Judgement<'_> {
             let is_lacked = holder.is_none_or(|it| it.lacking.covers(period.clone()));
             let has_ended = |source: &Source<'_>| source.subscribed.within(period.end..u64::MAX).next().is_some();
             let is_open = !case.sources.iter().any(has_ended);
-            let has_archive = case.sources.iter().any(|it| it.proof.evidence.stream.latest.archive_age_ms.is_some());
+            let now = self.question.now_ms..self.question.now_ms + 1;
+            let mut holders = case.sources.iter().filter(|it| it.proof.stored(case.symbol).covers(now.clone()));
+            let has_archive = holders.any(|it| it.proof.evidence.stream.latest.archive_age_ms.is_some());
             // A market is stored a moment before its first connectors.
             let created_ms = case.sources.iter().map(|it| it.proof.evidence.stream.latest.created_ms).min();
             let first_ms = self.known.iter().next().map_or(0, |first| first.start);

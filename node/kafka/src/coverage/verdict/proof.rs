@@ -46,6 +46,20 @@ pub(super) fn subtract(from: &mut Intervals, other: &Intervals) {
     other.iter().for_each(|period| from.remove(period));
 }
 
+/// Returns the complete time that later checkpoints have withdrawn only because of gaps that they name. A hole in a quiet symbol's
+/// numbers shows late, and may begin before the checkpoint that names it.
+fn withdrawn_for_gaps<'a>(all: impl Iterator<Item = &'a Checkpoint>, credible: &[&Checkpoint]) -> Intervals {
+    let (mut withdrawn, mut unexplained) = (Intervals::default(), Intervals::default());
+    for checkpoint in all {
+        let mut own = checkpoint.withdrawn.clone();
+        withdrawn.extend(own.iter());
+        checkpoint.gaps.iter().for_each(|gap| own.remove(gap.from_ms..gap.to_ms));
+        unexplained.extend(own.iter());
+    }
+    subtract(&mut withdrawn, &unexplained);
+    intersection(&withdrawn, &credible.iter().flat_map(|it| it.complete.iter()).collect())
+}
+
 /// A gap, prepared for questions about single symbols.
 pub(super) struct Gap<'a> {
     pub(super) record: &'a GapRecord,
@@ -117,7 +131,9 @@ impl<'a> Proof<'a> {
             gaps: Vec::new(),
         };
         let credible = history.checkpoints.values().filter(|it| it.part > 0 && it.is_credible(now_ms));
-        proof.read_lists(&credible.collect::<Vec<_>>(), subject);
+        let credible: Vec<&Checkpoint> = credible.collect();
+        proof.read_lists(&credible, subject);
+        proof.accounted.extend(withdrawn_for_gaps(history.checkpoints.values(), &credible).iter());
         let lists = proof.lists.iter().map(|it| &it.0).chain(proof.stored.iter().map(|it| &it.0));
         proof.symbols = lists.flatten().cloned().collect();
         proof.gaps = history.gaps().map(|(gap, _)| Gap::new(gap, &proof.symbols, is_selective)).collect();

@@ -242,6 +242,19 @@ fn a_symbol_that_falls_silent_before_the_venue_delists_it_counts_until_its_last_
 }
 
 #[test]
+fn a_hole_that_a_later_epoch_finds_and_fills_spoils_no_earlier_time() {
+    for is_filled in [true, false] {
+        let mut topic = Topic::default();
+        topic.due(1_000..3_000, "A", "").describe(1, (1_000, 1_000), "A").run(1, &[("A", 1_005..2_000)], &[]);
+        let hole = GapRecord { filled: is_filled, ..gap(1_900..1_950, GapCause::MissingNumbers, "A", "") };
+        topic
+            .run(1, &[("A", 2_000..3_000)], &[hole])
+            .change_last("withdrawn", serde_json::json!([[1_900_000, 1_950_000]]));
+        assert_eq!(topic.trades(1_500..2_500).is_empty(), is_filled);
+    }
+}
+
+#[test]
 fn the_moment_between_a_market_and_its_first_connector_is_no_gap() {
     let mut topic = Topic::default();
     topic.due(1_000..2_000, "A", "").describe(1, (1_001, 1_001), "A").run(1, &[("A", 1_005..2_000)], &[]);
