@@ -7,7 +7,7 @@ use std::{
 };
 
 use twinfeed_model::access::Pattern;
-use twinfeed_writer::history::DueList;
+use twinfeed_writer::history::{DueList, LISTING_MS_MAX};
 
 use super::{Catalog, MessageKind, RecordedStream};
 
@@ -188,9 +188,13 @@ impl Scope {
         self.subjects.retain(|it| symbols.is_empty() || symbols.iter().any(|symbol| it.may_have(symbol)));
         let has_symbol = |it: &RecordedStream| symbols.is_empty() || symbols.iter().any(|symbol| it.may_have(symbol));
         // A connector that is created for a listing accounts for the time since that listing.
+        let lists = self.subjects.iter().flat_map(Subject::own_lists);
+        let last_lists = lists.filter(|it| it.from_ms < period.end && period.end <= it.from_ms + LISTING_MS_MAX);
+        let added: Vec<&String> =
+            last_lists.flat_map(|list| list.definitions.values()).flat_map(|it| &it.added).collect();
         let is_awaited = |it: &RecordedStream| {
-            let mut listings_ms = it.revisions.iter().flat_map(|it| it.due_ms.values());
-            period.end <= it.latest.created_ms && listings_ms.any(|at_ms| *at_ms < period.end)
+            let is_next = (period.end..period.end.saturating_add(LISTING_MS_MAX)).contains(&it.latest.created_ms);
+            is_next && added.iter().any(|symbol| it.may_have(symbol))
         };
         let is_concerned = |it: &RecordedStream| it.exists_in(period) || is_awaited(it);
         self.streams.retain(|it| is_concerned(it) && has_symbol(it) && clusters.contains_key(&it.latest.cluster));

@@ -1,10 +1,6 @@
 //! Verdicts on imagined checkpoint topics. Times are given in seconds.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Range,
-    sync::Arc,
-};
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use proptest::prelude::*;
 use twinfeed_writer::{
@@ -49,8 +45,6 @@ struct Topic {
     records: Vec<(u64, String, Vec<u8>)>,
     /// It is as release 0.3.0 writes it.
     is_old: bool,
-    /// The listings that the descriptions name.
-    due_ms: BTreeMap<String, u64>,
 }
 
 impl Topic {
@@ -92,7 +86,6 @@ impl Topic {
             has_snapshots: true,
             update_field: Some("/u".to_owned()),
             due_since_ms: (!self.is_old).then_some(1_000_000),
-            due_ms: self.due_ms.clone(),
             archive_age_ms: Some(u64::MAX),
             ..Description::default()
         };
@@ -195,7 +188,7 @@ fn a_symbol_that_is_listed_long_after_a_window_was_not_recorded_in_it() {
 
 #[test]
 fn a_window_may_end_between_a_listing_and_the_creation_of_its_connector() {
-    let mut topic = Topic { due_ms: [("B".to_owned(), 2_000_000)].into(), ..Topic::default() };
+    let mut topic = Topic::default();
     topic.due(1_000..2_000, "A", "").due(2_000..3_000, "AB", "B");
     topic.describe(1, (1_000, 1_000), "A").run(1, &[("A", 1_005..3_000)], &[]);
     topic.describe(2, (2_002, 2_002), "B").run(2, &[("B", 2_007..3_000)], &[]);
@@ -342,7 +335,7 @@ proptest! {
     ) {
         let whole = lived(&steps);
         let records = whole.records.iter().zip(&kept).filter(|(_, is_kept)| **is_kept).map(|(record, _)| record.clone());
-        let rest = Topic { records: records.collect(), ..Topic::default() };
+        let rest = Topic { records: records.collect(), is_old: false };
         for (start, length, asked) in windows {
             let complete = |topic: &Topic| {
                 let verdict = topic.verdict(start..start + length, ["", "A", "C"][asked]).unwrap_or_default();
