@@ -163,7 +163,7 @@ impl Run {
     fn wsctl(&self, arguments: &str) -> String {
         let run = || self.cluster.wsctl("n1", None, arguments).unwrap();
         let (mut code, mut printed) = run();
-        // Just after a fault, a planned change is refused, and the operator is told to wait.
+        // Just after a fault, a planned change is refused, with the advice to wait.
         for _ in 0..30 {
             if code != 0 && printed.contains("wait until") {
                 sleep_for(Duration::from_secs(1));

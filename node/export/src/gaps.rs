@@ -15,6 +15,8 @@ use super::{
 
 /// A connection that still has a removed symbol usually ends within this time.
 const ROLLOUT_MS: u64 = 15_000;
+/// Clocks that differ by at most this much count as equal.
+const CLOCKS_APART_MS: u64 = 500;
 
 pub(super) fn is_gap(period: &CoverageRow) -> bool {
     matches!(period.state, PeriodState::Gap { .. })
@@ -105,7 +107,8 @@ impl<'a> Continuity<'a> {
         self.ahead.extract_if(near.., |gap| follows(row, gap)).for_each(drop);
         if let Some(since_ms) = self.invalid_since_ms.take_if(|_| row.kind == Kind::Snapshot && !is_in_gap) {
             // A snapshot is dated by a node's clock, which may be behind the venue's.
-            self.invalid.add(since_ms..self.last_ms.map_or(row.at_ms, |last_ms| row.at_ms.max(last_ms + 1)));
+            let later_ms = self.last_ms.filter(|last_ms| *last_ms > row.at_ms + CLOCKS_APART_MS);
+            self.invalid.add(since_ms..later_ms.map_or(row.at_ms, |last_ms| last_ms + 1));
         }
         self.last_ms.replace(row.at_ms).is_some() && is_after_gap
     }
