@@ -122,6 +122,20 @@ fn retention_neither_closes_a_gap_nor_opens_one_and_an_outage_is_a_gap_while_it_
     archived.assert_none_written(&cluster, &(0..quiet_ms + 1));
 }
 
+#[test]
+fn a_time_that_only_a_quiet_streams_last_records_show_stays_complete_behind_a_neighbours_records() {
+    let cluster = TestCluster::start(1);
+    let mut quiet = Recorded::create(&cluster, "followed", NO_KEYS, by_period).trading(&cluster, 1);
+    wait_all_complete(&cluster, &[&quiet]);
+    let shown = let_messages_pass(&cluster, &[&quiet]);
+    quiet.wait_complete(&cluster, shown.end);
+    quiet.stop_publishing();
+    cluster.wait_until("the last records", || cluster.records(&quiet.name).len() >= quiet.provider.history().len());
+    write_as_neighbour(&cluster, &quiet.name, 2_000);
+    let coverage = Coverage::of(&cluster, &quiet.name).unwrap();
+    assert!(coverage.covers(COMPLETE, &shown), "{shown:?}: {coverage:?}");
+}
+
 /// Withholds every second one of 600 numbered trades, which are spread over 50 partitions.
 fn with_holes(cluster: &TestCluster) -> Recorded {
     let keys = [

@@ -41,6 +41,8 @@ const HEADER_DELAY: Duration = Duration::from_secs(3);
 const REREAD_PAUSE: Duration = Duration::from_secs(3);
 /// A stream that has continued after a checkpoint is expected to have a record within this many offsets.
 const CONTINUATION_OFFSETS: i64 = 4_096;
+/// The last record of a busy stream calls it complete until at most this long ago.
+const RECENT_MS: u64 = 10_000;
 
 /// A partition's first record is assumed to have waited at most this long for Kafka.
 const WAITED_MS_MAX: u64 = 6 * 3_600_000;
@@ -265,8 +267,13 @@ fn search_ends(
     if history.last_checkpoint(question.now_ms).is_none_or(|last| last.through_ms > baseline.through_ms) {
         return Ok(None);
     }
-    let ends: Vec<Extent> = later.iter().map(|it| it.after(it.offsets.end - SHORT_RANGE_OFFSETS)).collect();
-    let partitions = reader.search(&ends)?;
+    let search = |length: i64| reader.search(&Vec::from_iter(later.iter().map(|it| it.after(it.offsets.end - length))));
+    let mut partitions = search(SHORT_RANGE_OFFSETS)?;
+    // Other streams' records soon follow the last record of a quiet stream.
+    let wanted_ms = question.window.end.min(question.now_ms.saturating_sub(RECENT_MS));
+    if partitions.iter().filter_map(|it| it.last.as_ref()).all(|last| last.complete_through_ms < wanted_ms) {
+        partitions = search(CONTINUATION_OFFSETS)?;
+    }
     let last_records = || partitions.iter().filter_map(|partition| partition.last.as_ref());
     if last_records().any(|it| (it.epoch, it.gap_count) > (baseline.epoch, Some(baseline.gap_count))) {
         return Ok(None);
