@@ -12,7 +12,7 @@ use twinfeed_kafka::{
     verdict::{Question, Scope, StreamEvidence, judge},
 };
 use twinfeed_runtime::clock::wall_ms;
-use twinfeed_writer::history::TopicOffsets;
+use twinfeed_writer::history::{Intervals, TopicOffsets};
 
 use super::{
     Args,
@@ -65,6 +65,13 @@ pub(super) fn gather(
 pub(super) fn clock_behind_ms(evidence: &StreamEvidence) -> i64 {
     let checkpoints = evidence.coverage.history.checkpoints.values();
     checkpoints.filter_map(|it| it.clock_behind_ms_max).max().unwrap_or(0).cast_signed()
+}
+
+/// Returns the time for which the checkpoints say how far the venue's clock was ahead of the owner's. The rows are worse evidence
+/// of that, because a standby dates its rows by its own clock.
+pub(super) fn compared_with_venue(evidence: &StreamEvidence) -> Intervals {
+    let checkpoints = evidence.coverage.history.checkpoints.values().filter(|it| it.revision.is_some());
+    checkpoints.filter_map(|it| Some(it.complete.iter().next()?.start..it.through_ms?)).collect()
 }
 
 /// Returns why a stream's topics, which end at `ends`, may have lost records of the period other than by retention.

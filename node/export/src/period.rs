@@ -163,6 +163,7 @@ impl Export<'_> {
         let mut notes: Vec<(FirstRecords, RecordCheck)> = streams.iter().map(|_| Default::default()).collect();
         let (mut rows, mut delay_ms_min) = (0, None::<i64>);
         let behind_ms: Vec<i64> = of_streams.iter().map(evidence::clock_behind_ms).collect();
+        let compared = Vec::from_iter(of_streams.iter().map(evidence::compared_with_venue));
         let mut add = |symbol: &str, source: (usize, i32), row: Row| {
             if !args.wants(symbol) || !streams[source.0].is_wanted(&row, args) {
                 return Ok(());
@@ -184,7 +185,8 @@ impl Export<'_> {
             let (symbol, row) = (streams[index].symbol(message), streams[index].row(message, &stamp, header));
             let is_in_period = selected.contains(&row.at_ms);
             check.note(place, &stamp, row.at_ms, is_in_period && args.wants(&symbol));
-            if is_in_period && row.kind == Kind::Live && row.event_ms == Some(row.at_ms) {
+            let is_compared = || args.time_field.is_none() && compared[index].covers(row.at_ms..row.at_ms + 1);
+            if is_in_period && row.kind == Kind::Live && row.event_ms == Some(row.at_ms) && !is_compared() {
                 let delay_ms = (row.received_us / 1_000).cast_signed() - row.at_ms.cast_signed();
                 // The checkpoints' times already allow for a node's clock that is behind.
                 let delay_ms = delay_ms.max((delay_ms + behind_ms[index]).min(0));
