@@ -132,6 +132,15 @@ impl Market {
         &self.name
     }
 
+    pub(crate) fn symbols(&self) -> &[String] {
+        &self.symbols
+    }
+
+    /// Returns the configuration of a connector with these symbols.
+    pub(crate) fn connector_with(&self, symbols: &[String]) -> Config {
+        self.settings.derive(&self.common.config, &self.name, symbols)
+    }
+
     fn connector_name(&self, number: u32) -> String {
         format!("{}-{number}", self.name)
     }

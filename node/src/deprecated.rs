@@ -111,7 +111,7 @@ pub(crate) mod pipeline {
                 cursor: feed.spec.rules.cursor.clone().map(CursorSpec::into_reader),
                 archive,
                 books: feed_options.books.as_ref().map(BookSpec::rules),
-                refresh: feed.spec.rules.refresh(),
+                refresh: feed.spec.rules.refresh(&feed_options.symbols),
                 ..settings.into()
             };
             Self {

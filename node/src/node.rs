@@ -291,6 +291,7 @@ async fn start(
         .with_connectors(prepared.connectors.defaults.clone(), dial.clone());
     admin.taps = taps;
     let routes = routes.add_service(api::providers::service(admin.clone(), dial.hosts.budgets().clone()));
+    let routes = routes.add_service(api::dials::service(admin.raft.clone(), dial.hosts.dials().clone()));
     metric_sources::connect(metrics, &admin, &worker, credentials.cloned());
 
     spawner.spawn(JobKind::InternalServer, "internal listener", |stop| serve(listeners.internal, routes, stop));

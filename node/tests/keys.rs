@@ -12,6 +12,7 @@ const CARRIES: &str = "websocket/tests/feed/session.rs::every_connection_carries
 const NUMBERS: &str = "model/src/spec_test.rs::numbers_of_messages_are_asked_for_as_a_whole";
 const BACKFILL: &str =
     "websocket/tests/feed/backfill.rs::missing_numbers_are_fetched_from_the_archive_and_become_feed_messages";
+const DIALS: &str = "../chaos-tests/tests/exports/distance.rs::an_outage_leaves_room_within_the_limit_on_connections";
 const FILL_RULES: &str = "websocket/tests/feed/pages.rs::the_settings_of_an_archive_become_the_rules_of_its_fills";
 const CHOSEN: &str =
     "kafka/src/records/conversion.rs::a_message_selects_its_topic_and_timestamp_and_notices_go_to_the_gap_topic";
@@ -98,6 +99,13 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
     ("twinfeed.backfill.list", BACKFILL, "twinfeed.backfill.list"),
     ("twinfeed.backfill.message", BACKFILL, "twinfeed.backfill.message"),
     ("twinfeed.host.weight.per.minute", WEIGHTS, "twinfeed.host.weight.per.minute"),
+    ("twinfeed.host.connections.max", DIALS, "twinfeed.host.connections.max"),
+    ("twinfeed.host.connections.window.ms", DIALS, "twinfeed.host.connections.window.ms"),
+    (
+        "twinfeed.symbols.unanswered.max",
+        "websocket/src/subscribing_test.rs::messages_in_flight_do_not_wait_for_each_other_and_a_rejection_still_finds_its_symbol",
+        "twinfeed.symbols.unanswered.max",
+    ),
     ("twinfeed.snapshot.weight", WEIGHTS, "twinfeed.snapshot.weight"),
     ("twinfeed.backfill.weight", WEIGHTS, "twinfeed.backfill.weight"),
     ("twinfeed.backfill.latest.url", WEIGHTS, "twinfeed.backfill.latest.url"),
@@ -145,6 +153,7 @@ const OF_A_CONNECTOR: &[KeyTest] = &[
     ("twinfeed.backfill.body", SIGNED, "twinfeed.backfill.body"),
     ("twinfeed.backfill.page.first", PAGES, "twinfeed.backfill.page.first"),
     ("twinfeed.backfill.page.field", PAGES, "twinfeed.backfill.page.field"),
+    ("twinfeed.backfill.page.size", FILL_RULES, "twinfeed.backfill.page.size"),
     ("twinfeed.backfill.page.message.field", PAGES, "twinfeed.backfill.page.message.field"),
     (
         "twinfeed.backfill.cursor.field",

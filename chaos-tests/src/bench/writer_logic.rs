@@ -214,7 +214,7 @@ impl WriterPair {
             match *output {
                 WriterOutput::Ping { .. } => self.marks[side].request_ping(),
                 WriterOutput::Record { stream, epoch, .. } => {
-                    let result = Ok(Receipt { offset: self.at_ms as i64, time: None });
+                    let result = Ok(Receipt { offset: self.at_ms as i64, time: None, too_few_replicas: None });
                     self.answers.push(WriterInput::Recorded { stream, epoch, result });
                 }
                 WriterOutput::Recall { stream, plan } => {

@@ -54,7 +54,13 @@ pub struct BrokerCluster {
 impl BrokerCluster {
     /// Starts three brokers and waits up to 60 s until all have joined.
     pub fn start(options: &BrokerClusterOptions) -> Result<Self, Error> {
-        Self::start_on(&cached_software()?, options)
+        Self::start_with(options, "")
+    }
+
+    /// Like [`Self::start`], with further lines for each broker's properties, which replace the usual values.
+    #[doc(hidden)]
+    pub fn start_with(options: &BrokerClusterOptions, properties: &str) -> Result<Self, Error> {
+        Self::start_on(&cached_software()?, options, properties)
     }
 
     /// Returns `host:port` of all brokers, for `bootstrap.servers`.
@@ -153,7 +159,7 @@ impl BrokerCluster {
         self.leader_of(TRANSACTION_STATE)
     }
 
-    fn start_on(software: &KafkaInstall, options: &BrokerClusterOptions) -> Result<Self, Error> {
+    fn start_on(software: &KafkaInstall, options: &BrokerClusterOptions, further: &str) -> Result<Self, Error> {
         let host = options.host;
         let reserved = reserve_ports(3 * BROKERS)?;
         let ports: Vec<u16> = reserved.iter().map(Port::number).collect();
@@ -174,8 +180,9 @@ impl BrokerCluster {
                 guarded: None,
                 session_ms: super::SHORT_SESSION_MS,
             };
-            brokers
-                .push(BrokerProcess::format(software, position + 1, &[], |directory| Ok(properties.text(directory)))?);
+            brokers.push(BrokerProcess::format(software, position + 1, &[], |directory| {
+                Ok(properties.text(directory) + further)
+            })?);
         }
         brokers.iter_mut().try_for_each(BrokerProcess::start)?;
         let at = |port: &u16| SocketAddr::new(host, *port);

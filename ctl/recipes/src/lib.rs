@@ -9,6 +9,17 @@ pub mod symbols;
 
 use std::collections::BTreeMap;
 
+/// Returns what to add to the status with which a venue has refused its public list of symbols.
+pub const fn refusal_advice(status: u16) -> &'static str {
+    match status {
+        403 | 451 => {
+            "; a venue answers so to an address in a country that it does not serve. Run wsctl and the nodes in another country, or \
+             record another venue: coinbase-spot and kraken-spot serve the US"
+        }
+        _ => "",
+    }
+}
+
 /// A part of a market, such as its trades.
 #[derive(Debug, serde::Deserialize)]
 pub struct Definition {

@@ -47,8 +47,10 @@ async fn exchange(url: &Uri, bytes_max: usize) -> Result<Vec<u8>, String> {
         let status = response.status();
         // Other successful statuses, such as 206, do not promise the whole list.
         if status != http::StatusCode::OK {
-            let hint =
-                if status.is_redirection() { "; use the final URL, because wsctl follows no redirect" } else { "" };
+            let hint = match status.as_u16() {
+                300..400 => "; use the final URL, because wsctl follows no redirect",
+                status => twinfeed_recipes::refusal_advice(status),
+            };
             return Err(format!("the server answered {status}{hint}"));
         }
         let is_gzip = response.headers().get(header::CONTENT_ENCODING).is_some_and(|it| it == "gzip");

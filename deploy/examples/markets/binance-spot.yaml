@@ -1,4 +1,5 @@
 # The trades and order books of all spot symbols of Binance.
+# Binance answers 451 to addresses in the US, and its hosts for market data have no archive of trades. There, use coinbase-spot or kraken-spot.
 name: binance-spot
 config:
   connector.class: io.conduktor.connect.websocket.WebSocketSourceConnector
@@ -16,6 +17,11 @@ config:
   producer.override.compression.zstd.level: 1
   twinfeed.commit.interval.ms: 250
   twinfeed.websocket.read.interval.ms: 25
+
+  # An address may make 300 attempts to connect in five minutes.
+  twinfeed.host.connections.max: 300
+  twinfeed.host.connections.window.ms: 300000
+  websocket.reconnect.backoff.max.ms: 5000
 
   # A connection may have 1,024 streams, send 5 messages a second including pongs, and last 24 hours.
   twinfeed.symbols.subscribe: '{"method":"SUBSCRIBE","params":{symbols},"id":{id}}'

@@ -1,4 +1,5 @@
 # The trades and order books of all spot symbols of Bybit. Its API has only the last 60 trades, so a gap stays a gap.
+# Bybit answers 403 to addresses in the US and in mainland China. In the US, use coinbase-spot or kraken-spot.
 name: bybit-spot-trades
 config:
   connector.class: io.conduktor.connect.websocket.WebSocketSourceConnector
@@ -17,9 +18,16 @@ config:
   twinfeed.commit.interval.ms: 250
   twinfeed.websocket.read.interval.ms: 25
 
+  # An address may open 500 connections in five minutes.
+  twinfeed.host.connections.max: 500
+  twinfeed.host.connections.window.ms: 300000
+  websocket.reconnect.backoff.max.ms: 5000
+
   # A message may subscribe to 10 topics.
   twinfeed.symbols.subscribe: '{"op":"subscribe","args":{symbols}}'
   twinfeed.symbols.per.message: 10
+  twinfeed.symbols.unanswered.max: 10
+  twinfeed.websocket.messages.per.second: 20
   twinfeed.websocket.subscription.ack.match: /success=true && /op=subscribe
   twinfeed.websocket.subscription.reject.match: /success=false
   twinfeed.websocket.subscription.reject.action: skip
@@ -59,9 +67,15 @@ config:
   twinfeed.commit.interval.ms: 250
   twinfeed.websocket.read.interval.ms: 25
 
+  twinfeed.host.connections.max: 500
+  twinfeed.host.connections.window.ms: 300000
+  websocket.reconnect.backoff.max.ms: 5000
+
   # A message may subscribe to 10 topics.
   twinfeed.symbols.subscribe: '{"op":"subscribe","args":{symbols}}'
   twinfeed.symbols.per.message: 10
+  twinfeed.symbols.unanswered.max: 10
+  twinfeed.websocket.messages.per.second: 20
   twinfeed.websocket.subscription.ack.match: /success=true && /op=subscribe
   twinfeed.websocket.subscription.reject.match: /success=false
   twinfeed.websocket.subscription.reject.action: skip

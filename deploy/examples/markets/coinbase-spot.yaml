@@ -10,6 +10,11 @@ config:
   twinfeed.market.symbols.field: /id
   twinfeed.market.symbols.match: /status=online
 
+  # An address may open 8 connections a second.
+  twinfeed.host.connections.max: 8
+  twinfeed.host.connections.window.ms: 1000
+  websocket.reconnect.backoff.max.ms: 5000
+
   twinfeed.websocket.messages.per.second: 8
   twinfeed.websocket.subscription.ack.match: /type=subscriptions
   twinfeed.websocket.subscription.reject.match: /type=error
@@ -26,6 +31,7 @@ config:
   twinfeed.websocket.read.interval.ms: 25
   twinfeed.symbols.subscribe: '{"type":"subscribe","product_ids":{symbols},"channels":["matches","heartbeat"]}'
   twinfeed.symbols.per.message: 50
+  twinfeed.symbols.unanswered.max: 4
   # Each product has a heartbeat every second. One product's cannot serve all connectors, because it allows only ten subscriptions.
   twinfeed.websocket.ignore.match: /type=heartbeat || /type=last_match
   twinfeed.websocket.ignore.resets.idle: true
@@ -50,6 +56,10 @@ config:
   twinfeed.market.symbols.refresh.ms: 180000
   twinfeed.market.symbols.field: /id
   twinfeed.market.symbols.match: /status=online
+
+  twinfeed.host.connections.max: 8
+  twinfeed.host.connections.window.ms: 1000
+  websocket.reconnect.backoff.max.ms: 5000
 
   twinfeed.websocket.messages.per.second: 8
   twinfeed.websocket.subscription.ack.match: /type=subscriptions

@@ -16,6 +16,11 @@ config:
   twinfeed.commit.interval.ms: 250
   twinfeed.websocket.read.interval.ms: 25
 
+  # An address that makes about 150 attempts to connect in ten minutes is banned for ten minutes.
+  twinfeed.host.connections.max: 150
+  twinfeed.host.connections.window.ms: 600000
+  websocket.reconnect.backoff.max.ms: 5000
+
   twinfeed.websocket.subscribe.after.match: /channel=status
   twinfeed.websocket.subscription.ack.match: /method=subscribe && /success=true
   twinfeed.websocket.subscription.reject.match: /success=false
@@ -25,7 +30,10 @@ config:
   twinfeed.websocket.idle.timeout.ms: 15000
   twinfeed.symbol.key: true
 
-  twinfeed.symbols.subscribe: '{"method":"subscribe","params":{"channel":"trade","symbol":["{symbol}"],"snapshot":false},"req_id":{id}}'
+  twinfeed.symbols.subscribe: '{"method":"subscribe","params":{"channel":"trade","symbol":{symbols},"snapshot":false},"req_id":{id}}'
+  twinfeed.symbols.per.message: 50
+  twinfeed.symbols.unanswered.max: 4
+  twinfeed.websocket.messages.per.second: 20
   twinfeed.split: true
   twinfeed.split.field: /data
   twinfeed.symbol.field: /symbol
@@ -41,6 +49,7 @@ config:
   twinfeed.backfill.list: /result/{symbol}
   twinfeed.backfill.page.first: '{from_s}'
   twinfeed.backfill.page.field: /result/last
+  twinfeed.backfill.page.size: 1000
   twinfeed.backfill.message: '{"symbol":"{symbol}","side":{{/3}},"price":{{/0}},"qty":{{/1}},"ord_type":{{/4}},"trade_id":{{/6}},"timestamp":{{/2}}}'
 ---
 name: kraken-spot-books
@@ -59,6 +68,10 @@ config:
   twinfeed.commit.interval.ms: 250
   twinfeed.websocket.read.interval.ms: 25
 
+  twinfeed.host.connections.max: 150
+  twinfeed.host.connections.window.ms: 600000
+  websocket.reconnect.backoff.max.ms: 5000
+
   twinfeed.websocket.subscribe.after.match: /channel=status
   twinfeed.websocket.subscription.ack.match: /method=subscribe && /success=true
   twinfeed.websocket.subscription.reject.match: /success=false
@@ -68,7 +81,10 @@ config:
   twinfeed.websocket.idle.timeout.ms: 15000
   twinfeed.symbol.key: true
 
-  twinfeed.symbols.subscribe: '{"method":"subscribe","params":{"channel":"book","symbol":["{symbol}"],"depth":100},"req_id":{id}}'
+  twinfeed.symbols.subscribe: '{"method":"subscribe","params":{"channel":"book","symbol":{symbols},"depth":100},"req_id":{id}}'
+  twinfeed.symbols.per.message: 50
+  twinfeed.symbols.unanswered.max: 4
+  twinfeed.websocket.messages.per.second: 20
   twinfeed.symbol.field: /data/0/symbol
   twinfeed.timestamp.field: /data/0/timestamp
   twinfeed.snapshot.match: /type=snapshot

@@ -11,6 +11,11 @@ config:
   twinfeed.market.symbols.field: /instId
   twinfeed.market.symbols.match: /state=live
 
+  # An address may open 3 connections a second.
+  twinfeed.host.connections.max: 3
+  twinfeed.host.connections.window.ms: 1000
+  websocket.reconnect.backoff.max.ms: 5000
+
   twinfeed.websocket.subscription.ack.match: /event=subscribe
   twinfeed.websocket.subscription.reject.match: /event=error
   twinfeed.websocket.subscription.reject.action: skip
@@ -33,7 +38,10 @@ config:
   producer.override.compression.zstd.level: 1
   twinfeed.commit.interval.ms: 250
   twinfeed.websocket.read.interval.ms: 25
-  twinfeed.symbols.subscribe: '{"op":"subscribe","args":[{"channel":"trades-all","instId":"{symbol}"}]}'
+  twinfeed.symbols.subscribe: '{"op":"subscribe","args":{symbols}}'
+  twinfeed.symbols.items: '[{"channel":"trades-all","instId":"{symbol}"}]'
+  twinfeed.symbols.per.message: 100
+  twinfeed.symbols.unanswered.max: 2
   twinfeed.split: true
   twinfeed.split.field: /data
   twinfeed.symbol.field: /instId
@@ -61,6 +69,10 @@ config:
   twinfeed.market.symbols.field: /instId
   twinfeed.market.symbols.match: /state=live
 
+  twinfeed.host.connections.max: 3
+  twinfeed.host.connections.window.ms: 1000
+  websocket.reconnect.backoff.max.ms: 5000
+
   twinfeed.websocket.subscription.ack.match: /event=subscribe
   twinfeed.websocket.subscription.reject.match: /event=error
   twinfeed.websocket.subscription.reject.action: skip
@@ -79,7 +91,10 @@ config:
   producer.override.compression.zstd.level: 1
   twinfeed.commit.interval.ms: 250
   twinfeed.websocket.read.interval.ms: 25
-  twinfeed.symbols.subscribe: '{"op":"subscribe","args":[{"channel":"books","instId":"{symbol}"}]}'
+  twinfeed.symbols.subscribe: '{"op":"subscribe","args":{symbols}}'
+  twinfeed.symbols.items: '[{"channel":"books","instId":"{symbol}"}]'
+  twinfeed.symbols.per.message: 25
+  twinfeed.symbols.unanswered.max: 2
   twinfeed.symbol.field: /arg/instId
   twinfeed.timestamp.field: /data/0/ts
   twinfeed.snapshot.match: /action=snapshot

@@ -153,7 +153,8 @@ pub(crate) mod kafka {
                 value: record.value,
             });
             ControlFlow::Continue(())
-        })
+        })?;
+        Ok(())
     }
 }
 

@@ -11,6 +11,7 @@ pub const BACKFILL_BODY: &str = "twinfeed.backfill.body";
 pub const BACKFILL_PAGE_FIRST: &str = "twinfeed.backfill.page.first";
 pub const BACKFILL_PAGE_FIELD: &str = "twinfeed.backfill.page.field";
 pub const BACKFILL_PAGE_MESSAGE_FIELD: &str = "twinfeed.backfill.page.message.field";
+pub(crate) const BACKFILL_PAGE_SIZE: &str = "twinfeed.backfill.page.size";
 pub const BACKFILL_CURSOR_FIELD: &str = "twinfeed.backfill.cursor.field";
 #[doc(hidden)]
 pub const BACKFILL_CURSOR_END: &str = "twinfeed.backfill.cursor.end";
@@ -100,6 +101,13 @@ pub(super) const ARCHIVE_TABLE: &[Key] = &[
         BACKFILL_PAGE_MESSAGE_FIELD,
         KeyKind::Text,
         "JSON pointer to the next value of {page} in the last item of a response, such as its time. Paging ends when a page has no new item.",
+    )
+    .low(),
+    Key::new(
+        BACKFILL_PAGE_SIZE,
+        KeyKind::Number { min: 1, max: 1_000_000 },
+        "Number of items on a full page of the archive. A shorter page then ends the paging. If unset, a run of messages with one time \
+         can look like a full page that hides more.",
     )
     .low(),
     Key::new(

@@ -8,6 +8,8 @@ pub const FATAL_CLOSE_CODES: &str = "twinfeed.websocket.close.fatal.codes";
 pub const RENEW_OVERLAP: &str = "twinfeed.websocket.renew.overlap";
 pub const CURSOR_OVERRIDE: &str = "twinfeed.cursor.override";
 pub(crate) const READ_INTERVAL_MS: &str = "twinfeed.websocket.read.interval.ms";
+pub(crate) const HOST_CONNECTIONS_MAX: &str = "twinfeed.host.connections.max";
+pub(crate) const HOST_CONNECTIONS_WINDOW_MS: &str = "twinfeed.host.connections.window.ms";
 
 /// The definitions of these keys.
 pub(super) const CONNECTION_TABLE: &[Key] = &[
@@ -47,6 +49,20 @@ pub(super) const CONNECTION_TABLE: &[Key] = &[
         "Time between two reads of a busy connection in milliseconds. A higher value saves CPU time, and a record's receive time is late \
          by up to that much. If unset: 2 ms.",
     )
+    .low(),
+    Key::new(
+        HOST_CONNECTIONS_MAX,
+        KeyKind::Number { min: 1, max: 10_000 },
+        "The provider's limit on attempts to connect from one address within twinfeed.host.connections.window.ms. All connectors that \
+         have this key keep to it together, on all nodes. If unset, there is no limit.",
+    )
+    .low(),
+    Key::new(
+        HOST_CONNECTIONS_WINDOW_MS,
+        KeyKind::Number { min: 100, max: 86_400_000 },
+        "Time in milliseconds within which the provider counts attempts to connect.",
+    )
+    .or("1000")
     .low(),
     Key::new(
         CURSOR_OVERRIDE,

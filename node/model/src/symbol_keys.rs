@@ -12,6 +12,7 @@ pub const SYMBOLS_ITEMS: &str = "twinfeed.symbols.items";
 pub const SYMBOLS_PER_MESSAGE: &str = "twinfeed.symbols.per.message";
 pub const SYMBOLS_SILENCE_MS: &str = "twinfeed.symbols.silence.ms";
 pub(crate) const SYMBOL_KEY: &str = "twinfeed.symbol.key";
+pub(crate) const SYMBOLS_UNANSWERED_MAX: &str = "twinfeed.symbols.unanswered.max";
 pub(crate) const NUMBERS_PER_SYMBOL: &str = "twinfeed.gap.numbers.per.symbol";
 /// The key in which a connector names its market.
 #[doc(hidden)]
@@ -70,6 +71,14 @@ pub(super) const SYMBOL_TABLE: &[Key] = &[
         KeyKind::Number { min: 1, max: SYMBOLS_MAX as i64 },
         "Maximum number of symbols in one subscription message. If unset, one message has all of them.",
     )
+    .low(),
+    Key::new(
+        SYMBOLS_UNANSWERED_MAX,
+        KeyKind::Number { min: 1, max: 1_000 },
+        "Maximum number of messages for symbols that await their answers at one time. With more than 1, the server must answer each \
+         message exactly once and in order, or name the symbol in each answer.",
+    )
+    .or("1")
     .low(),
     Key::new(
         SYMBOLS_UNSUBSCRIBE,

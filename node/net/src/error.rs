@@ -52,6 +52,10 @@ impl DialStage {
     }
 }
 
+/// Explains the status 451.
+pub(crate) const COUNTRY_REFUSED: &str =
+    " (the provider does not serve this node's country: see docs/venues.md#countries)";
+
 /// A response that refuses the WebSocket upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpgradeRefusal {
@@ -196,9 +200,13 @@ fn tls_cause(error: &io::Error) -> String {
 const fn advice(status: u16) -> &'static str {
     match status {
         300..=399 => " (redirect not followed: configure the final URL, or see twinfeed.websocket.redirects.max)",
-        401 | 403 => " (check websocket.auth.token and websocket.headers)",
+        401 => " (check websocket.auth.token and websocket.headers)",
+        403 => {
+            " (check websocket.auth.token and websocket.headers, and whether the provider serves this node's country)"
+        }
         404 => " (check the path of websocket.url)",
         429 => " (too many connections or requests)",
+        451 => COUNTRY_REFUSED,
         _ => " instead of 101",
     }
 }

@@ -10,7 +10,7 @@ use std::{
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::budget::Budgets;
+use crate::{budget::Budgets, dials::DialBudgets};
 
 /// Number of dials allowed at once after an idle period, so that a handful of streams to one host do not wait.
 const BURST: u32 = 16;
@@ -20,9 +20,9 @@ const SPACING: Duration = Duration::from_millis(10);
 /// Number of hosts above which idle ones are forgotten.
 const HOSTS_MAX: usize = 256;
 
-/// The gates of all hosts, and their budgets of requests.
+/// The gates of all hosts, and their budgets of requests and of connections.
 #[derive(Debug, Clone, Default)]
-pub struct DialLimiter(Arc<Mutex<HashMap<String, HostGate>>>, Budgets);
+pub struct DialLimiter(Arc<Mutex<HashMap<String, HostGate>>>, Budgets, DialBudgets);
 
 /// The queue of dials to one host.
 #[derive(Debug, Clone, Copy)]
@@ -57,6 +57,11 @@ impl DialLimiter {
     #[doc(hidden)]
     pub fn budgets(&self) -> &Budgets {
         &self.1
+    }
+
+    #[doc(hidden)]
+    pub fn dials(&self) -> &DialBudgets {
+        &self.2
     }
 
     /// Waits until `host` may be dialed and reports each wait to `waits`. If cancelled, the reserved slot goes unused.

@@ -160,7 +160,11 @@ impl Response {
 
     /// Like `refusal`, with a detail that is safe to display.
     pub(crate) fn refusal_with(&self, detail: &str) -> String {
-        let hint = if self.status.is_redirection() { " (redirect not followed: configure the final URL)" } else { "" };
+        let hint = match self.status.as_u16() {
+            300..400 => " (redirect not followed: configure the final URL)",
+            451 => crate::error::COUNTRY_REFUSED,
+            _ => "",
+        };
         let colon = if detail.is_empty() { "" } else { ": " };
         format!("answered {}{hint}{colon}{}", self.status.as_u16(), printable(detail, ERROR_SHOWN_CHARS))
     }

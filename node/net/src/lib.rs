@@ -3,12 +3,15 @@
 //!
 //! `client` opens a byte stream (`policy`, `proxy`, `tls`), and `http` sends one request over it. `secrets` resolves
 //! references within the limits of `secret_access`, and `redactor` keeps their values out of the server's text in an `error`.
-//! `token` caches the OAuth 2.0 tokens that `grant` requests, `hosts` limits the rate of dials, and `budget` that of requests.
+//! `token` caches the OAuth 2.0 tokens that `grant` requests, `hosts` spaces one node's dials, and `dials` and `budget` keep
+//! the cluster within a host's limits on connections and on requests.
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]
 pub mod budget;
 mod client;
+#[doc(hidden)]
+pub mod dials;
 pub mod error;
 mod grant;
 mod hosts;

@@ -20,6 +20,7 @@ impl Admin {
         name: &str,
         config: &Config,
         seconds: u32,
+        checks_assumptions: bool,
     ) -> Result<Report, Error> {
         caller.access(name)?;
         caller.note_subject(Subject::connector(name));
@@ -52,7 +53,8 @@ impl Admin {
         let config = with_defaults(config, &self.defaults);
         let duration = Duration::from_secs(seconds.into());
         let dial = self.dial.for_connector(name);
-        let report = self.stop.run_until_cancelled(probe(*settings, config, &dial, duration)).await.flatten();
+        let probing = probe(*settings, config, &dial, duration, checks_assumptions);
+        let report = self.stop.run_until_cancelled(Box::pin(probing)).await.flatten();
         report.ok_or_else(|| Error::Unavailable {
             reason: "PROBE_ENDED",
             text: "the probe ended without a result".to_owned(),

@@ -16,9 +16,9 @@ use twinfeed_proto::internal::{
     provider_service_server::{ProviderService, ProviderServiceServer},
 };
 
+use super::leader::{Leader, REPORT_TIMEOUT, channel};
 use crate::admin::{Admin, Caller, Error};
 
-const PAUSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A fill that takes longer goes on without its caller.
 const FILL_WAIT: Duration = Duration::from_secs(15);
 
@@ -26,8 +26,6 @@ struct Providers {
     admin: Admin,
     budgets: Budgets,
 }
-
-struct Leader(RaftHandle);
 
 /// Creates the service, and makes this node's requests use the leader's budgets.
 pub(crate) fn service(admin: Admin, budgets: Budgets) -> ProviderServiceServer<impl ProviderService> {
@@ -39,11 +37,7 @@ fn client(
     raft: &RaftHandle,
     node: Option<NodeId>,
 ) -> Result<(ProviderServiceClient<Channel>, Option<Envelope>), Status> {
-    let state = raft.state().borrow().clone();
-    let node =
-        node.and_then(|id| state.nodes().get(&id)).ok_or_else(|| Status::unavailable("no node has that role now"))?;
-    let peers = raft.peers();
-    Ok((ProviderServiceClient::new(peers.channel(&node.internal_address)?), Some(peers.envelope(node.id))))
+    channel(raft, node).map(|(channel, envelope)| (ProviderServiceClient::new(channel), envelope))
 }
 
 /// Has the stream's owner fill a period. Returns the number of messages that were missing, or `None` if the fill still runs.
@@ -80,30 +74,16 @@ impl Leader {
 
 impl Arbiter for Leader {
     fn take_turn<'a>(&'a self, cost: &'a RequestCost) -> BoxFuture<'a, Turn> {
-        Box::pin(async move {
-            let mut status = self.0.status();
-            loop {
-                let leader = status.borrow_and_update().leader;
-                let is_replaced = async { status.wait_for(|now| now.leader != leader).await.is_ok() };
-                tokio::select! {
-                    biased;
-                    // Without a leader that answers, each node keeps to its share.
-                    turn = self.ask(leader, cost) => {
-                        return turn.unwrap_or_else(|_| Turn::Local(self.0.state().borrow().nodes().len().max(1) as u32));
-                    }
-                    true = is_replaced => {}
-                }
-            }
-        })
+        // Without a leader that answers, each node keeps to its share.
+        Box::pin(async move { self.until_answered(|leader| self.ask(leader, cost)).await.unwrap_or_else(Turn::Local) })
     }
 
     fn pause<'a>(&'a self, host: &'a str, pause: Pause) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let leader = self.0.status().borrow().leader.filter(|leader| *leader != self.0.node_id());
-            let Ok((mut client, envelope)) = client(&self.0, leader) else { return };
+            let Some((channel, envelope)) = self.other() else { return };
             let request = PauseHostRequest { envelope, host: host.to_owned(), pause: Some(message_of(pause)) };
             // If this is lost, each other node learns of the pause from one refusal.
-            drop(timeout(PAUSE_TIMEOUT, client.pause_host(request)).await);
+            drop(timeout(REPORT_TIMEOUT, ProviderServiceClient::new(channel).pause_host(request)).await);
         })
     }
 }

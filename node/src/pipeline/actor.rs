@@ -294,6 +294,7 @@ impl WriterActor {
             WriterOutput::Connect { stream, slot } => self.connect(stream, slot),
             WriterOutput::Block { stream, is_blocked } => self.connections.block(stream, is_blocked),
             WriterOutput::Disconnect { stream, slot } => self.connections.disconnect_slot(stream, slot),
+            WriterOutput::RequestSnapshots { stream, symbols } => self.connections.request_snapshots(stream, symbols),
             WriterOutput::Ping { stream, subscription } => self.connections.request_ping(stream, subscription),
             WriterOutput::StayAway { stream, for_ms } => {
                 self.connections.suspend_reconnects(stream, Duration::from_millis(for_ms))

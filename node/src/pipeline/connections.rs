@@ -5,6 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
     time::{Duration, Instant},
 };
@@ -102,6 +103,7 @@ impl FeedConnections {
         let read_period = context.read_period.clone();
         read_period.set(self.read_period);
         let (session, handle, inbox) = twinfeed_websocket::Session::subscribe(subscription, origin.into());
+        let session = if id.1 == ConnectionSlot::Snapshots { session.with_symbols_on_request() } else { session };
         let gauge = inbox.gauge();
         let session = self.spawner.spawn(JobKind::FeedSession, format!("feed of {connector}"), |_| async move {
             session.with_context(context).run().await;
@@ -188,6 +190,12 @@ impl FeedConnections {
     pub(super) fn suspend_reconnects(&self, stream: StreamId, wait: Duration) {
         if let Some(connection) = self.connections.get(&(stream, ConnectionSlot::Primary)) {
             connection.handle.delay_dials(wait);
+        }
+    }
+
+    pub(super) fn request_snapshots(&self, stream: StreamId, symbols: Vec<Arc<str>>) {
+        if let Some(connection) = self.connections.get(&(stream, ConnectionSlot::Snapshots)) {
+            connection.handle.request_symbols(symbols);
         }
     }
 

@@ -60,8 +60,13 @@ pub(super) fn analyse(spec: &ConnectorSpec, config: &Config, observed: &[Observa
     for (messages, began_ms) in data.iter_mut().zip(began_ms) {
         messages.retain(|message| kinds.is_data(message) && message.at_ms > began_ms + PREAMBLE_MS);
     }
-    let mut report =
-        Report { verdict: Verdict::Redundant, summary: String::new(), findings: Vec::new(), keys: Config::new() };
+    let mut report = Report {
+        verdict: Verdict::Redundant,
+        summary: String::new(),
+        findings: Vec::new(),
+        keys: Config::new(),
+        assumptions: Vec::new(),
+    };
     report.describe_control(&kinds, config);
     let found = copies::search(&data, &spec.identity, spec.feed.rules.messages.split.is_none());
     let is_distributed = spec.feed.rules.messages.is_distributed;

@@ -2,21 +2,26 @@
 //! writing anything, and the pure `analysis` compares them. `delimiters` finds frames with several messages, `kinds` tells
 //! data from preambles and heartbeats, and `copies` finds the keys under which the data is equal. `shares` judges a feed
 //! for which there are no such keys, `refusals` explains one that sent no data, and `clauses` checks the
-//! contract of the guarantee.
+//! contract of the guarantee. `assumptions` checks a recipe, with the answers that `requests` gets.
 
 mod analysis;
+mod assumptions;
 mod clauses;
 mod copies;
 mod delimiters;
 mod kinds;
 mod observation;
 mod refusals;
+mod requests;
 mod shares;
 
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use twinfeed_model::{connector::Config, spec::ConnectorSettings};
 use twinfeed_websocket::DialOptions;
+
+pub(crate) use self::assumptions::{Assumption, Outcome};
 
 /// The overall result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +44,7 @@ pub(crate) struct Report {
     pub(crate) findings: Vec<(&'static str, String)>,
     /// The keys to set.
     pub(crate) keys: Config,
+    pub(crate) assumptions: Vec<Assumption>,
 }
 
 /// Probes a feed for `duration`, and once more if its messages seem to be compressed. `settings` are those of `config`.
@@ -47,8 +53,10 @@ pub(crate) async fn probe(
     mut config: Config,
     dial: &DialOptions,
     duration: Duration,
+    checks_assumptions: bool,
 ) -> Option<Report> {
-    let mut observed = observation::observe(&settings, dial, duration).await;
+    let books = OptionFuture::from(checks_assumptions.then(|| requests::books(&settings, dial, duration / 2)));
+    let (mut observed, books) = tokio::join!(observation::observe(&settings, dial, duration), books);
     let mut framing = Config::new();
     if let Some((key, value)) = analysis::framing(&observed).filter(|(key, _)| !config.contains_key(*key)) {
         config.insert(key.to_owned(), value.to_owned());
@@ -60,7 +68,16 @@ pub(crate) async fn probe(
     }
     let mut sent = observed[0].sent.clone();
     sent.note_all(&observed[1].sent);
-    let analysing = tokio::task::spawn_blocking(move || analysis::analyse(&settings.spec, &config, &observed, &sent));
+    let archive =
+        OptionFuture::from(checks_assumptions.then(|| requests::archive(&settings, dial, &observed[0]))).await;
+    let analysing = tokio::task::spawn_blocking(move || {
+        let mut report = analysis::analyse(&settings.spec, &config, &observed, &sent);
+        if let Some(books) = books {
+            report.assumptions = assumptions::check(&settings, &observed, &books, archive.flatten().as_ref());
+            report.assumptions.iter_mut().for_each(|assumption| assumption.text = sent.redact(&assumption.text));
+        }
+        report
+    });
     let mut report = analysing.await.ok()?;
     report.keys.extend(framing);
     Some(report)

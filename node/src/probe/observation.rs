@@ -9,6 +9,7 @@ use twinfeed_model::{
     spec::{ConnectorSettings, FeedOptions, FeedSpec},
 };
 use twinfeed_net::Redactor;
+use twinfeed_runtime::clock::wall_ms;
 use twinfeed_websocket::{DialOptions, FailureCause, Session, StreamContext, Subscription};
 use twinfeed_writer::marks::Mark;
 
@@ -26,6 +27,8 @@ const BYTES_MAX: usize = 4 * 1024 * 1024;
 #[derive(Debug, Default)]
 pub(super) struct Observation {
     pub(super) is_opened: bool,
+    /// The Unix time at which the server had answered every subscription message.
+    pub(super) subscribed_ms: Option<u64>,
     pub(super) ignores_pings: bool,
     /// Why it failed or ended early.
     pub(super) error: Option<String>,
@@ -52,6 +55,12 @@ impl Observation {
         }
         self.bytes[1] += frame.payload.len();
         self.last.push_back(frame);
+    }
+
+    /// Returns the frames that were kept, in order.
+    pub(super) fn frames(&self) -> impl Iterator<Item = &Frame> + Clone {
+        let dropped = self.messages as usize - self.last.len();
+        self.first.iter().take(dropped).chain(&self.last)
     }
 
     /// Returns what the connection would have delivered with its frames split at `delimiter`.
@@ -107,6 +116,9 @@ async fn read(subscription: Subscription, options: &Arc<FeedOptions>, until: Ins
                 }
                 Ok(Some(SubscriptionEvent::Marked { mark: Mark::AnswersPings(answers), .. })) => {
                     seen.ignores_pings = !answers
+                }
+                Ok(Some(SubscriptionEvent::Marked { mark: Mark::Subscribed { .. }, .. })) => {
+                    seen.subscribed_ms.get_or_insert(wall_ms());
                 }
                 Ok(Some(_)) => {}
                 Ok(None) | Err(_) => break,

@@ -185,7 +185,7 @@ fn stream(
             cursor: feed.rules.cursor.clone().map(CursorSpec::into_reader),
             archive: options.archive.as_ref().map(|archive| rules::archive_rules(archive, &feed.rules, timestamp)),
             books: options.books.as_ref().map(BookSpec::rules),
-            refresh: feed.rules.refresh(),
+            refresh: feed.rules.refresh(&options.symbols),
         },
         feed: twinfeed_websocket::Subscription { url, spec: feed, dial: node.dial.for_connector(name) },
         target,

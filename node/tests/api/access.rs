@@ -205,7 +205,7 @@ async fn every_method_lets_in_whom_it_should_and_nobody_else() {
         expect("an expired token", Some(&lived), unknown("TOKEN_EXPIRED")).await;
         expect("root", Some(ROOT), None).await;
         let is_about_btc = (path.contains("ConnectorService/")
-            || path.ends_with("ProbeFeed")
+            || path.contains("/Probe")
             || path.contains("CoverageService/")
             || path.contains("HistoryService/"))
             && !path.ends_with("ListConnectors")

@@ -59,6 +59,7 @@ async fn reflection_v1_lists_services_and_knows_error_details() {
         "HistoryService",
         "MaintenanceService",
         "MarketService",
+        "RecipeService",
     ]
     .map(|name| format!("twinfeed.admin.v1.{name}"));
     let served: Vec<&str> = ["grpc.health.v1.Health"].into_iter().chain(admin.iter().map(String::as_str)).collect();

@@ -8,7 +8,7 @@
 mod exchange;
 mod forwarding;
 
-use std::{collections::VecDeque, future::pending, mem, pin::pin, time::Duration};
+use std::{collections::VecDeque, future::pending, mem, pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{SinkExt, future::OptionFuture};
@@ -74,6 +74,8 @@ pub(super) struct ConnectionSetup<'a> {
     pub(super) resume_point: ResumePoint,
     /// False if the server has carried the subscriptions over from another connection.
     pub(super) subscribes: bool,
+    /// Set if the connection subscribes to symbols only on request.
+    pub(super) symbol_requests: Option<watch::Receiver<Vec<Arc<str>>>>,
 }
 
 /// One connection and the subscription on it.
@@ -87,6 +89,7 @@ pub(super) struct Connection<'a> {
     calls: Option<Box<Calls<'a>>>,
     /// The receive times of committed messages, if answers wait for them.
     commits: Option<broadcast::Receiver<Vec<u64>>>,
+    symbol_requests: Option<watch::Receiver<Vec<Arc<str>>>>,
     /// Set until the connection has replaced its predecessor.
     overlap: Option<Overlap>,
     /// The marks that have not been forwarded yet, each with the number of unforwarded frames that precede it.
@@ -105,6 +108,7 @@ pub(super) struct Connection<'a> {
     spec: &'a FeedSpec,
     context: &'a StreamContext,
     pub(super) subscription: u64,
+    pub(super) limited_host: Option<String>,
     outlet: &'a SessionOutput,
     /// When the dial began.
     dialed_at: Instant,
@@ -138,11 +142,14 @@ pub(super) struct Connection<'a> {
 impl<'a> Connection<'a> {
     pub(super) fn new(dialed: Dialed, setup: ConnectionSetup<'a>) -> Self {
         let now = Instant::now();
-        let Dialed { socket, outgoing, values, decoder, bearer, began } = dialed;
-        let ConnectionSetup { spec, client, outlet, context, resume_point, subscribes } = setup;
+        let Dialed { socket, outgoing, values, decoder, bearer, began, limited_host } = dialed;
+        let ConnectionSetup { spec, client, outlet, context, resume_point, subscribes, symbol_requests } = setup;
         let commits = context.commits.as_ref().map(broadcast::Sender::subscribe);
         let calls = values.calls().next().map(|_| Box::new(Calls::new(&values, client, subscribes, now)));
         let mut protocol = FeedProtocol::new(spec, &context.options, subscribes, now);
+        if symbol_requests.is_some() {
+            protocol.subscriber.await_requests();
+        }
         let mut intake = Intake::new(spec, &context.options, resume_point);
         protocol.server_values = ServerValues::used_by(outgoing.templates().chain(values.templates()));
         protocol.has_calls = calls.as_ref().is_some_and(|calls| calls.follow_greeting());
@@ -158,6 +165,7 @@ impl<'a> Connection<'a> {
             values,
             calls,
             commits,
+            symbol_requests,
             overlap: None,
             marks: Vec::new(),
             waiting_marks: VecDeque::new(),
@@ -171,6 +179,7 @@ impl<'a> Connection<'a> {
             spec,
             context,
             subscription: rand::random(),
+            limited_host,
             outlet,
             dialed_at: began,
             opened_at: now,
@@ -239,6 +248,7 @@ impl<'a> Connection<'a> {
         let mut end = None;
         let mut calls = self.calls.take();
         let mut commits = self.commits.take();
+        let mut symbol_requests = self.symbol_requests.take();
         let end = loop {
             if !self.is_subscribed && self.protocol.is_subscribed() && self.unflushed_since.is_none() {
                 self.subscribed();
@@ -282,6 +292,10 @@ impl<'a> Connection<'a> {
                     self.protocol.committed(&received_ns.unwrap_or_default());
                     None
                 }
+                Some(symbols) = OptionFuture::from(symbol_requests.as_mut().map(next)) => {
+                    self.protocol.subscriber.request(&symbols);
+                    None
+                }
                 () = at(self.moderation.ends_at()) => {
                     self.moderation.end(&**self.socket.get_ref().transport());
                     None
@@ -293,6 +307,7 @@ impl<'a> Connection<'a> {
         };
         self.calls = calls;
         self.commits = commits;
+        self.symbol_requests = symbol_requests;
         if self.forward_collected().await { end } else { Some(ConnectionEnd::Stopped) }
     }
 
@@ -435,8 +450,8 @@ async fn at(at: Option<Instant>) {
     }
 }
 
-/// Waits for the next reconnect request and returns its reason. Never returns once the sender is dropped.
-async fn next(asked: &mut watch::Receiver<String>) -> String {
+/// Waits for the next request. Never returns once the sender is dropped.
+async fn next<T: Clone>(asked: &mut watch::Receiver<T>) -> T {
     if asked.changed().await.is_err() {
         return pending().await;
     }

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tokio_tungstenite::{
     WebSocketStream,
     tungstenite::protocol::{Role, WebSocketConfig},
@@ -14,7 +14,12 @@ use twinfeed_model::{
     frame::EndKind,
     spec::{FeedOptions, FeedSpec},
 };
-use twinfeed_net::{Bearer, Bytestream, Client, DialOptions, DialStage, Error, response::exchange, with_timeout};
+use twinfeed_net::{
+    Bearer, Bytestream, Client, DialOptions, DialStage, Error,
+    dials::{DialPriority, DialRequest},
+    response::exchange,
+    with_timeout,
+};
 use twinfeed_runtime::clock::wall_ns;
 
 use super::{
@@ -25,6 +30,7 @@ use super::{
     guard::FloodGuard,
     headers::headers,
     outgoing::OutgoingMessages,
+    outlet::WAIT_SHOWN,
     read_ahead::ReadAhead,
     redirect::{is_same_server, redirected},
     upgrade::{self, UpgradeRequest},
@@ -57,6 +63,9 @@ pub(super) struct DialTarget<'a> {
     pub(super) cursor: Option<&'a str>,
     /// A URL that the server has announced. It is treated as a redirect from `url`.
     pub(super) announced: Option<&'a str>,
+    /// These two decide the turn within the host's limit on connections.
+    pub(super) priority: DialPriority,
+    pub(super) failed_at: Option<Instant>,
 }
 
 /// The result of a successful dial.
@@ -69,22 +78,43 @@ pub(super) struct Dialed {
     pub(super) bearer: Option<Bearer>,
     /// When the dial began, after any wait for the host's rate limit.
     pub(super) began: Instant,
+    /// The name of the host's limit on connections, if the connector has such a limit.
+    pub(super) limited_host: Option<String>,
 }
 
-/// Waits for the host's rate limit, reporting each wait to `waits`, then connects. A `Retry-After` that one session
+/// Waits for the host's rate limits, reporting each wait to `waits`, then connects. A `Retry-After` that one session
 /// receives applies to every session of the node for that host.
 pub(super) async fn dial(
     target: DialTarget<'_>,
     options: &DialOptions,
-    waits: impl Fn(&str, Duration),
+    waits: impl Fn(&str, Option<Duration>),
 ) -> Result<Dialed, Error> {
     let host = limited_host(target, options).await?;
-    options.hosts.wait_for_slot(&host, |wait| waits(&host, wait)).await;
-    let opened = open_authenticated(target, options, &host).await;
+    options.hosts.wait_for_slot(&host, |wait| waits(&host, Some(wait))).await;
+    let limited_host = take_turn(target, options, &host, || waits(&host, None)).await;
+    let opened = open_authenticated(target, options, &host).await.map(|dialed| Dialed { limited_host, ..dialed });
     if let Some(wait) = opened.as_ref().err().and_then(Error::retry_after) {
         options.hosts.hold(&host, wait);
     }
     opened
+}
+
+/// Waits for a turn within the host's limit on connections, and returns the name of that limit. Through a proxy, the provider
+/// sees another address.
+async fn take_turn(target: DialTarget<'_>, options: &DialOptions, host: &str, is_slow: impl Fn()) -> Option<String> {
+    let DialTarget { spec, feed_options, priority, failed_at, .. } = target;
+    let (limit, window_ms) = feed_options.connection.dial_limit?;
+    let host = spec.way.proxy.as_ref().map_or_else(|| host.to_owned(), |it| format!("{host} through {}", it.public));
+    let request = DialRequest { host, limit, window: Duration::from_millis(window_ms), priority, failed_at };
+    let mut turn = Box::pin(options.hosts.dials().take_turn(&request));
+    if timeout(WAIT_SHOWN, &mut turn).await.is_err() {
+        // After a failure, the status keeps the reason of that failure.
+        if failed_at.is_none() {
+            is_slow();
+        }
+        turn.await;
+    }
+    Some(request.host.clone())
 }
 
 /// Returns the host whose rate limit applies: the feed's, or that of the first call if a call supplies the URL.
@@ -145,7 +175,7 @@ async fn open(target: DialTarget<'_>, options: &DialOptions, host: &str) -> Resu
         return Err(failure.error);
     }
     let socket = upgrade(target, options, &mut values).await?;
-    Ok(Dialed { socket, outgoing, values, decoder, bearer: None, began })
+    Ok(Dialed { socket, outgoing, values, decoder, bearer: None, began, limited_host: None })
 }
 
 async fn upgrade(target: DialTarget<'_>, options: &DialOptions, values: &mut Values) -> Result<Socket, Error> {

@@ -32,7 +32,7 @@ use super::deprecated::ReleasedSender;
 /// Maximum number of frames in one event.
 pub(super) const BATCH_FRAMES_MAX: usize = 256;
 /// Shortest wait for the host's rate limit that is shown in the status.
-const WAIT_SHOWN: Duration = Duration::from_secs(1);
+pub(super) const WAIT_SHOWN: Duration = Duration::from_secs(1);
 
 /// Why a connection failed or ended, for callers that act on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -258,13 +258,17 @@ impl SessionOutput {
         self.show(Problem::DialWait, &reason);
     }
 
-    /// Reports a wait for the host's rate limit. Most waits are too short to be shown.
-    pub(super) fn report_dial_wait(&self, host: &str, wait: Duration) {
-        if wait >= WAIT_SHOWN {
-            let reason =
-                format!("waiting {} s to dial {host}: it sent Retry-After, or many dials are queued", wait.as_secs());
-            debug!(url = %self.url, reason, "dial delayed");
-            self.show(Problem::DialWait, &reason);
-        }
+    /// Reports a wait for the host's rate limit. Most waits are too short to be shown. The wait for the cluster's turn has no
+    /// known length.
+    pub(super) fn report_dial_wait(&self, host: &str, wait: Option<Duration>) {
+        let reason = match wait {
+            Some(wait) if wait < WAIT_SHOWN => return,
+            Some(wait) => {
+                format!("waiting {} s to dial {host}: it sent Retry-After, or many dials are queued", wait.as_secs())
+            }
+            None => format!("waiting to dial {host}: other connections have used twinfeed.host.connections.max"),
+        };
+        debug!(url = %self.url, reason, "dial delayed");
+        self.show(Problem::DialWait, &reason);
     }
 }

@@ -4,13 +4,16 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU32, Ordering},
     },
     time::Duration,
 };
 
-use futures_util::{FutureExt, future::BoxFuture};
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, OptionFuture},
+};
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, sleep, sleep_until},
@@ -24,7 +27,7 @@ use twinfeed_model::{
     report::SubscriptionReport,
     spec::FeedSpec,
 };
-use twinfeed_net::{DialOptions, Error, Redactor};
+use twinfeed_net::{DialOptions, Error, Redactor, dials::DialPriority};
 use twinfeed_runtime::queue::{self, Receiver, Sender};
 
 use super::{
@@ -82,8 +85,12 @@ pub struct Session {
     asked: watch::Receiver<String>,
     /// Earliest time of the next dial.
     away: watch::Receiver<Instant>,
+    symbol_requests: watch::Receiver<Vec<Arc<str>>>,
+    subscribes_on_request: bool,
     /// The number of attempts in a row that the server may have failed because of their cursor.
     cursor_refusals: AtomicU32,
+    /// When the last attempt failed, unless a subscription has followed.
+    failed_at: Mutex<Option<Instant>>,
 }
 
 /// The handle that controls a session. Dropping it stops the session.
@@ -94,6 +101,7 @@ pub struct SessionHandle {
     asks: watch::Sender<String>,
     away: watch::Sender<Instant>,
     ping_requests: Arc<Notify>,
+    symbol_requests: watch::Sender<Vec<Arc<str>>>,
 }
 
 impl SessionHandle {
@@ -116,6 +124,13 @@ impl SessionHandle {
     /// Asks the open connection for a ping, whose answer yields a mark. It is sent when the rate limits allow.
     pub fn request_ping(&self) {
         self.ping_requests.notify_one();
+    }
+
+    /// Subscribes to these listed symbols, if the session has [`Session::with_symbols_on_request`]. A request replaces an earlier
+    /// request that the connection has not seen yet.
+    #[doc(hidden)]
+    pub fn request_symbols(&self, symbols: Vec<Arc<str>>) {
+        self.symbol_requests.send_replace(symbols);
     }
 
     /// Stops the session and waits until its socket is closed; at most a fraction of a second.
@@ -168,7 +183,9 @@ impl Session {
         let (away, until) = watch::channel(Instant::now());
         let stop = CancellationToken::new();
         let ping_requests = Arc::new(Notify::new());
+        let (symbol_requests, requested) = watch::channel(Vec::new());
         let handle = SessionHandle {
+            symbol_requests,
             stop: stop.clone().drop_guard(),
             status: watched,
             asks,
@@ -189,8 +206,18 @@ impl Session {
             sent: watch::Sender::default(),
             last_failure: watch::Sender::new(None),
         };
-        let context = StreamContext::default();
-        (Self { subscription, outlet, context, asked, away: until, cursor_refusals: AtomicU32::new(0) }, handle)
+        let session = Self {
+            subscription,
+            outlet,
+            context: StreamContext::default(),
+            asked,
+            away: until,
+            symbol_requests: requested,
+            subscribes_on_request: false,
+            cursor_refusals: AtomicU32::new(0),
+            failed_at: Mutex::default(),
+        };
+        (session, handle)
     }
 
     /// Returns a watch of the values that the last connection sent, once it has ended.
@@ -205,6 +232,12 @@ impl Session {
 
     pub fn with_context(self, context: StreamContext) -> Self {
         Self { context, ..self }
+    }
+
+    /// Leaves out the messages of the symbols' template, until [`SessionHandle::request_symbols`] names symbols.
+    #[doc(hidden)]
+    pub fn with_symbols_on_request(self) -> Self {
+        Self { subscribes_on_request: true, ..self }
     }
 
     /// Keeps the subscription alive until it is stopped or gives up. Giving up is reported in a final event.
@@ -235,17 +268,20 @@ impl Session {
     /// passes a URL from one attempt to the next.
     async fn attempt(&self, backoff: &mut ReconnectAttempts, announced_url: &mut Option<String>) -> SessionStep {
         let url = announced_url.take();
-        let mut connection = match self.outlet.stop.run_until_cancelled(self.connect(url.as_deref())).await {
-            None => return SessionStep::Stopped,
-            Some(Ok(connection)) => connection,
-            Some(Err(error)) => return self.connect_failed(&error, backoff).await,
-        };
+        let mut connection =
+            match self.outlet.stop.run_until_cancelled(self.connect(url.as_deref(), self.priority())).await {
+                None => return SessionStep::Stopped,
+                Some(Ok(connection)) => connection,
+                Some(Err(error)) => return self.connect_failed(&error, backoff).await,
+            };
         let mut asked = self.asked.clone();
         loop {
             let replaced = CancellationToken::new();
             let ended = CancellationToken::new();
             let subscription = connection.subscription;
             let mut announcement = connection.announcement();
+            let limited_host = connection.limited_host.take();
+            let reporting = OptionFuture::from(limited_host.map(|host| Box::pin(self.report_accepted(host, &ended))));
             let reading = async {
                 let (end, summary) = connection.run(&mut asked, &replaced).await;
                 ended.cancel();
@@ -263,7 +299,8 @@ impl Session {
                 let renewal = Box::pin(self.renew(&announcement, announced_at, &ended));
                 outlet.stop.run_until_cancelled(renewal).await.flatten().inspect(|_| replaced.cancel())
             };
-            match tokio::join!(reading, renewing) {
+            let (step, renewal, _) = tokio::join!(reading, renewing, reporting);
+            match (step, renewal) {
                 (SessionStep::Stopped, _) => return SessionStep::Stopped,
                 (_, Some(Renewal::Successor(successor))) => connection = successor,
                 (SessionStep::Again(_), Some(Renewal::Reconnect(url))) => {
@@ -275,20 +312,49 @@ impl Session {
         }
     }
 
+    fn priority(&self) -> DialPriority {
+        match &self.context.report {
+            _ if self.subscribes_on_request => DialPriority::Further,
+            Some(report) if renewal::needs_handover(&report.borrow()) => DialPriority::Unconnected,
+            _ => DialPriority::Standby,
+        }
+    }
+
+    fn failed_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.failed_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Tells the host's limit once the connection is subscribed, which ends the slow attempts of an outage.
+    async fn report_accepted(&self, host: String, ended: &CancellationToken) {
+        let mut status = self.outlet.status.subscribe();
+        let is_connected = async { status.wait_for(|status| status.connected).await.is_ok() };
+        if ended.run_until_cancelled(is_connected).await == Some(true) {
+            *self.failed_at() = None;
+            ended.run_until_cancelled(self.subscription.dial.hosts.dials().accepted(&host)).await;
+        }
+    }
+
     /// Opens a connection, to the URL that the server has announced if there is one. Boxed, because the future is larger
     /// than a connection's and short-lived: its memory is freed on connect.
-    fn connect<'a: 'b, 'b>(&'a self, announced: Option<&'b str>) -> BoxFuture<'b, Result<Box<Connection<'a>>, Error>> {
+    fn connect<'a: 'b, 'b>(
+        &'a self,
+        announced: Option<&'b str>,
+        priority: DialPriority,
+    ) -> BoxFuture<'b, Result<Box<Connection<'a>>, Error>> {
         let Subscription { url, spec, dial: options } = &self.subscription;
         let outlet = &self.outlet;
         async move {
             let context = &self.context;
             let resume_point = self.resume_point().await?;
             let cursor = resume_point.value.as_deref();
-            let target = DialTarget { url, spec, feed_options: &context.options, cursor, announced };
+            let failed_at = *self.failed_at();
+            let target =
+                DialTarget { url, spec, feed_options: &context.options, cursor, announced, priority, failed_at };
             let dialed = dial(target, options, |host, wait| outlet.report_dial_wait(host, wait)).await?;
             let subscribes = announced.is_none() || spec.rules.renewal.as_ref().is_some_and(|it| it.resubscribes);
             let client = client_for(options, spec);
-            let setup = ConnectionSetup { spec, client, outlet, context, resume_point, subscribes };
+            let symbol_requests = self.subscribes_on_request.then(|| self.symbol_requests.clone());
+            let setup = ConnectionSetup { spec, client, outlet, context, resume_point, subscribes, symbol_requests };
             Ok(Box::new(Connection::new(dialed, setup)))
         }
         .boxed()
@@ -342,7 +408,8 @@ impl Session {
             return Some(Renewal::Reconnect(url.map(String::from)));
         }
         loop {
-            let error = match self.connect(url.take().as_deref()).await {
+            // The old connection is about to end, so its successor is as urgent as a standby.
+            let error = match self.connect(url.take().as_deref(), DialPriority::Standby).await {
                 Err(error) => error,
                 Ok(mut successor) => match successor.overlap(ended).await {
                     Ok(()) => return Some(Renewal::Successor(successor)),
@@ -350,6 +417,7 @@ impl Session {
                     Err(_) => return None,
                 },
             };
+            *self.failed_at() = Some(Instant::now());
             self.outlet.report_side_task(Err(format!("cannot renew the subscription: {}", error.reason())));
             // The account may allow no further connection. The old one can go first if the other subscription has the stream.
             let is_refused =
@@ -402,6 +470,7 @@ impl Session {
 
     /// Handles an attempt that did not result in a subscription.
     async fn connect_failed(&self, error: &Error, backoff: &mut ReconnectAttempts) -> SessionStep {
+        *self.failed_at() = Some(Instant::now());
         let wait = backoff.failed(rand::random()).max(error.retry_after().unwrap_or_default());
         let reason = error.reason();
         let attempt = backoff.attempts();

@@ -3,6 +3,8 @@
 //!
 //! A message waits for the answer to the one before, so an answer normally belongs to the last message. A server that
 //! answers once for each symbol is still answering when the next message is sent, but its answers name their symbols.
+//! With `twinfeed.symbols.unanswered.max`, the first messages for symbols are *in flight* together. An answer then belongs to
+//! the message whose symbol it names, or else to the oldest message.
 
 mod silence;
 mod symbol_index;
@@ -77,13 +79,20 @@ pub(super) struct Subscriber<'a> {
     feed: &'a FeedSpec,
     rules: &'a SymbolRules,
     skips_rejected: bool,
-    /// Empty unless rejections are skipped or silence is watched.
+    /// Empty unless rejections are skipped, silence is watched, or messages are in flight together.
     index: SymbolIndex,
     /// The configured messages that have not been sent yet. `queue` follows them.
     unsent: Range<usize>,
     queue: VecDeque<Request>,
     /// The last request, for as long as answers to it may arrive.
     last: Option<SentRequest>,
+    /// The messages that did not wait for each other and still lack answers, oldest first.
+    in_flight: VecDeque<SentRequest>,
+    in_flight_max: usize,
+    /// An answer to such a message has arrived since the last review.
+    has_progress: bool,
+    /// The server may still be answering for the other symbols of such a message that it has rejected.
+    is_settling: bool,
     /// Set while the next request waits for an answer to the last one.
     awaited_since: Option<Instant>,
     not_before: Instant,
@@ -112,7 +121,8 @@ impl<'a> Subscriber<'a> {
         let rules = &options.symbols;
         let skips_rejected = options.connection.skips_rejected;
         let silence = SilenceWatch::new(rules, now);
-        let tracks_symbols = rules.template.is_some() && (skips_rejected || silence.is_some());
+        let in_flight_max = rules.template.as_ref().map_or(1, |template| template.unanswered_max);
+        let tracks_symbols = rules.template.is_some() && (skips_rejected || silence.is_some() || in_flight_max > 1);
         let unsent = 0..if subscribes { feed.subscription_messages.len() } else { 0 };
         Self {
             feed,
@@ -123,6 +133,10 @@ impl<'a> Subscriber<'a> {
             unsent,
             queue: VecDeque::new(),
             last: None,
+            in_flight: VecDeque::new(),
+            in_flight_max,
+            has_progress: false,
+            is_settling: false,
             awaited_since: None,
             not_before: now,
             last_id: rules.batches().len(),
@@ -138,6 +152,20 @@ impl<'a> Subscriber<'a> {
         }
     }
 
+    /// Leaves the symbols to [`Self::request`], before any message is sent.
+    pub(super) fn await_requests(&mut self) {
+        self.unsent.end = self.unsent.end.saturating_sub(self.rules.batches().len());
+        self.is_complete = self.unsent.is_empty();
+        self.silence = None;
+    }
+
+    pub(super) fn request(&mut self, symbols: &[Arc<str>]) {
+        let Some(template) = &self.rules.template else { return };
+        let position = |symbol: &Arc<str>| self.rules.names.iter().position(|name| **name == **symbol);
+        let positions: Vec<usize> = symbols.iter().filter_map(position).collect();
+        self.queue.extend(positions.chunks(template.symbols_per_message).map(|batch| Request::Others(batch.to_vec())));
+    }
+
     /// Returns true once every subscription has been sent, and acknowledged or skipped where an answer is required.
     pub(super) fn is_complete(&self) -> bool {
         self.is_complete
@@ -147,11 +175,16 @@ impl<'a> Subscriber<'a> {
     pub(super) fn due_at(&self) -> Option<Instant> {
         let has_silent = self.silence.as_ref().is_some_and(SilenceWatch::has_due);
         let has_request = !self.unsent.is_empty() || !self.queue.is_empty() || has_silent;
-        (has_request && self.awaited_since.is_none()).then_some(self.not_before)
+        let has_room = self.in_flight.len() < if self.unsent.is_empty() { 1 } else { self.in_flight_max };
+        (has_request && has_room && self.awaited_since.is_none()).then_some(self.not_before)
     }
 
     /// Returns the message to send now, when [`Self::due_at`] has passed.
     pub(super) fn next(&mut self, now: Instant) -> Option<DueMessage> {
+        if self.unsent.is_empty() && mem::take(&mut self.is_settling) {
+            self.not_before = now + ANSWERS_WITHIN;
+            return None;
+        }
         let message = self.next_request(now).map(|request| self.send(request, now));
         self.update_completion();
         message
@@ -199,18 +232,24 @@ impl<'a> Subscriber<'a> {
             let message = DueMessage::Symbols { symbols, id: self.last_id, unsubscribes };
             (acks == self.feed.subscription_messages.len(), message)
         };
-        match request {
-            Request::Unsubscribe(_) if is_answered => self.not_before = now + UNSUBSCRIBED_WITHIN,
-            _ => self.awaited_since = is_answered.then_some(now),
-        }
-        self.last = Some(SentRequest {
+        let may_overlap = self.in_flight_max > 1 && matches!(request, Request::Configured(_)) && !symbols.is_empty();
+        let sent = SentRequest {
             request,
             symbols,
             sent_at: now,
             is_acknowledged: false,
             is_rejected: false,
             doubtful_answer: None,
-        });
+        };
+        if is_answered && may_overlap {
+            self.in_flight.push_back(sent);
+            return message;
+        }
+        match sent.request {
+            Request::Unsubscribe(_) if is_answered => self.not_before = now + UNSUBSCRIBED_WITHIN,
+            _ => self.awaited_since = is_answered.then_some(now),
+        }
+        self.last = Some(sent);
         message
     }
 
@@ -230,15 +269,33 @@ impl<'a> Subscriber<'a> {
         if let [symbol] = named[..] {
             self.settled.insert(symbol);
         }
-        if !self.is_for_other_request(&named, Answer::Acknowledgement) {
-            self.acknowledge_last();
+        if let Some(position) = self.answered_in_flight(&named) {
+            if named.len() != 1 || self.in_flight[position].symbols.iter().all(|it| self.settled.contains(it)) {
+                self.in_flight.remove(position);
+            }
+        } else {
+            self.is_settling |= self.in_flight_max > 1 && self.awaited_since.is_none() && !self.queue.is_empty();
+            if !self.is_for_other_request(&named, Answer::Acknowledgement) {
+                self.acknowledge_last();
+            }
         }
         self.update_completion();
+    }
+
+    /// Returns the position of the message in flight that an answer with these symbols belongs to.
+    fn answered_in_flight(&mut self, named: &[usize]) -> Option<usize> {
+        let is_named = |sent: &SentRequest| sent.symbols.iter().any(|symbol| named.binary_search(symbol).is_ok());
+        let position = self.in_flight.iter().position(|sent| named.is_empty() || is_named(sent));
+        self.has_progress |= position.is_some();
+        position
     }
 
     /// Handles a rejection, and returns an error if it must close the connection.
     pub(super) fn rejected(&mut self, answer: &[u8]) -> Result<(), FatalRejection> {
         let named = self.index.named_in(answer);
+        if let Some(position) = self.answered_in_flight(&named) {
+            (self.last, self.is_settling) = (self.in_flight.remove(position), true);
+        }
         let is_for_silent_symbol = self.last.as_ref().is_some_and(SentRequest::is_for_silent_symbol);
         if !self.skips_rejected && !is_for_silent_symbol {
             return Err(FatalRejection);
@@ -341,7 +398,7 @@ impl<'a> Subscriber<'a> {
     }
 
     fn is_idle(&self) -> bool {
-        self.unsent.is_empty() && self.queue.is_empty() && self.awaited_since.is_none()
+        self.unsent.is_empty() && self.queue.is_empty() && self.in_flight.is_empty() && self.awaited_since.is_none()
     }
 
     fn is_all_rejected(&self) -> bool {
@@ -381,9 +438,7 @@ impl<'a> Subscriber<'a> {
     /// Extends the deadlines by a time in which the socket was not read.
     pub(super) fn extend_deadlines(&mut self, wait: Duration) {
         self.awaited_since = self.awaited_since.map(|since| since + wait);
-        if let Some(last) = &mut self.last {
-            last.sent_at += wait;
-        }
+        self.last.iter_mut().chain(&mut self.in_flight).for_each(|sent| sent.sent_at += wait);
         if let Some(silence) = &mut self.silence {
             silence.not_read_for(wait);
         }
@@ -391,7 +446,8 @@ impl<'a> Subscriber<'a> {
 
     /// Returns whether an answer has not arrived in time. [`Self::review`] ends the waits that may time out.
     pub(super) fn is_overdue(&self, now: Instant) -> bool {
-        self.awaited_since.is_some_and(|since| now >= since + self.answer_timeout())
+        let awaited_since = self.awaited_since.or(self.in_flight.front().map(|oldest| oldest.sent_at));
+        awaited_since.is_some_and(|since| now >= since + self.answer_timeout())
     }
 
     fn answer_timeout(&self) -> Duration {
@@ -400,7 +456,11 @@ impl<'a> Subscriber<'a> {
 
     /// Runs the timers. Returns an error if the server has rejected everything.
     pub(super) fn review(&mut self, now: Instant, turn: Turn) -> Result<(), FatalRejection> {
-        if self.is_overdue(now) {
+        // A server that works through many symbols may take longer for them all than for one answer.
+        if mem::take(&mut self.has_progress) {
+            self.in_flight.iter_mut().for_each(|sent| sent.sent_at = now);
+        }
+        if self.awaited_since.is_some() && self.is_overdue(now) {
             match self.last.as_ref().and_then(|last| last.doubtful_answer) {
                 Some(Answer::Acknowledgement) => self.acknowledge_last(),
                 Some(Answer::Rejection) => self.reject_last(&[])?,

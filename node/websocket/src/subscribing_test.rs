@@ -85,6 +85,38 @@ fn accepting(_: &str) -> Vec<String> {
 }
 
 #[test]
+fn messages_in_flight_do_not_wait_for_each_other_and_a_rejection_still_finds_its_symbol() {
+    type Server = fn(&str) -> Vec<String>;
+    let anonymous: Server = |sent| answer(if sent.contains('B') { "no" } else { "ok" });
+    let naming: Server = |sent| answer(if sent.contains('B') { "no b" } else { "ok" });
+    let for_each: Server =
+        |sent| sent[1..].split(',').map(|it| format!("{} {it}", if it == "B" { "no" } else { "ok" })).collect();
+    let parsed = parse(&[&SKIP[..], &SYMBOLS, &[("twinfeed.symbols.unanswered.max", "2")]].concat());
+    for (server, expected) in [(anonymous, &["+A", "+B", "+C"][..]), (naming, &["+A,C", "+B"]), (for_each, &["+B"])] {
+        let mut exchange = Exchange::new(&parsed);
+        assert_eq!(exchange.run(1, |_| Vec::new()).expect("open"), ["+A,B,C", "+D,E"]);
+        exchange.answers.extend([server("+A,B,C"), server("+D,E")].concat());
+        assert_eq!(exchange.run(3, server).expect("open"), expected);
+        assert!(exchange.subscriber.is_complete());
+        assert_eq!(exchange.warning(), "rejected symbols: B (last rejection: no)");
+    }
+}
+
+#[test]
+fn messages_in_flight_are_complete_only_with_an_answer_for_each_symbol_however_long_all_answers_take() {
+    let parsed = parse(&[&SKIP[..], &SYMBOLS, &[("twinfeed.symbols.unanswered.max", "2")]].concat());
+    let mut exchange = Exchange::new(&parsed);
+    for symbol in ["D", "A", "E", "B", "C"] {
+        exchange.run(8, |_| Vec::new()).expect("open");
+        assert!(
+            !exchange.subscriber.is_complete() && exchange.subscriber.is_overdue(exchange.now + Duration::from_secs(3))
+        );
+        exchange.subscriber.acknowledged(format!("ok {symbol}").as_bytes());
+    }
+    assert!(exchange.subscriber.is_complete());
+}
+
+#[test]
 fn a_rejected_symbol_is_found_whichever_way_the_server_answers() {
     type Server = fn(&str) -> Vec<String>;
     let anonymous: Server = |sent| answer(if sent.contains('B') { "no" } else { "ok" });

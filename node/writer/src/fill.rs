@@ -9,7 +9,7 @@
 //! | which gaps and symbols are due | `planning.rs`, `job.rs` |
 //! | the steps of one attempt | `round.rs`, `outcome.rs` |
 //! | requests by time or cursor; their pages; requests by number | `windows.rs`; `pages.rs`; `numbers.rs` |
-//! | whether an answer joins the topic | `verdict.rs`, `comparison.rs`, `difference.rs`, `scan.rs` |
+//! | whether an answer joins the topic | `verdict.rs`, `comparison.rs`, `difference.rs`, `scan.rs`, `index.rs` |
 //! | whether a filled gap has all its numbers | `continuity.rs` |
 
 mod archive;
@@ -17,6 +17,7 @@ mod classifier;
 mod comparison;
 mod continuity;
 mod difference;
+mod index;
 mod job;
 mod numbers;
 mod outcome;
@@ -34,20 +35,23 @@ pub use archive::{
     Addressing, ArchiveItem, ArchivePage, ArchiveRange, ArchiveRequest, ArchiveRules, FetchError, FillCounts,
     FillError, PageOrder, Window,
 };
+pub(crate) use classifier::{plain, words};
 pub(crate) use scan::{Bounds, SKEW_MS};
 pub use scan::{Retained, TopicRecord, TopicScan};
 
 use self::{
     classifier::Classifier,
+    index::{KnownRecords, RecordIndex},
     job::{Job, PartState, Purpose},
     positions::{Copies, Tracker},
-    round::{Fetch, Round, Stage},
+    round::{Fetch, ROUND_MS, Round, Stage},
     scan::{Goal, Survey},
     verdict::EARLY_ANSWER_MS,
     windows::Limits,
 };
 use crate::{
     Epoch, WriterOutput,
+    completeness::GapCause,
     history::{Positions, TopicOffsets},
     io::Now,
     owner::StreamOwner,
@@ -60,6 +64,9 @@ use crate::{
 /// Gaps beyond this many jobs wait until one has ended, or has failed often enough to make way.
 const JOBS_MAX: usize = 32;
 const REQUESTS_MAX: usize = 4;
+const ROUND_MS_MAX: u64 = 600_000;
+/// The known records outlast their last use by this time, because each quiet symbol checks a filled gap again at its next record.
+const KNOWN_RECORDS_KEPT_MS: u64 = 600_000;
 /// The time between two looks for gaps and parts that are due, and for filled gaps to check again.
 const PLAN_EVERY_MS: u64 = 200;
 const RECHECK_EVERY_MS: u64 = 2_000;
@@ -99,6 +106,11 @@ impl FillContext<'_> {
     fn dropped_messages(&self) -> u64 {
         self.reporter.report().tally.dropped.iter().sum()
     }
+
+    /// Returns the sequence of the last committed record, and the number of dropped messages.
+    fn progress(&self) -> (u64, u64) {
+        (self.owner.merge.committed_through(), self.dropped_messages())
+    }
 }
 
 /// An owner's fills of one stream.
@@ -112,6 +124,9 @@ pub(crate) struct Filler {
     began_ms: u64,
     jobs: Vec<Job>,
     round: Option<Box<Round>>,
+    known_records: Option<Box<KnownRecords>>,
+    /// How long a round sends requests. It grows while each round has to read the topic.
+    round_ms: u64,
     /// The requests of operators that wait for their period to end.
     requests: Vec<(u64, (u64, u64))>,
     /// Identifies the request or the scan in progress. It begins with the epoch, so that an earlier owner's results are ignored.
@@ -148,6 +163,8 @@ impl Filler {
             began_ms: if is_new { 0 } else { now.wall_ms() },
             jobs: Vec::new(),
             round: None,
+            known_records: None,
+            round_ms: ROUND_MS,
             requests: Vec::new(),
             ticket: epoch.0 << 32,
             writing: 0..0,
@@ -182,6 +199,7 @@ impl Filler {
 
     /// Ends all jobs, and tells the operators who wait for one.
     pub(crate) fn stop(&mut self, stream: crate::StreamId, outputs: &mut Vec<WriterOutput>) {
+        self.known_records = None;
         let jobs = self.jobs.drain(..).chain(self.round.take().map(|round| round.job));
         let begun =
             jobs.filter_map(|job| if let Purpose::Manual(request) = job.purpose { Some(request) } else { None });
@@ -246,6 +264,7 @@ impl Filler {
                 self.note_preamble(if is_other { received_ms } else { broken_ms }..broken_ms.max(received_ms + 1));
             }
         }
+        self.known_records.iter_mut().for_each(|known| known.committed(records));
         let writing = self.writing.clone();
         for record in records.iter().filter(|record| record.subscription != 0 || writing.contains(&record.sequence)) {
             let cursor = self.tracker.classifier.cursor.as_ref().and_then(|cursor| cursor.read(&record.payload));
@@ -306,16 +325,22 @@ impl Filler {
     }
 
     fn plan(&mut self, context: &mut FillContext<'_>) {
+        let now_ms = context.now.ms();
+        if self.jobs.is_empty() {
+            self.round_ms = ROUND_MS;
+            self.known_records.take_if(|known| now_ms >= known.used_ms + KNOWN_RECORDS_KEPT_MS);
+        }
         let margin_ms = self.rules.margin_ms;
         let ended = self.requests.extract_if(.., |(_, (_, to_ms))| context.has_ended(to_ms.saturating_add(margin_ms)));
         for (request, period_ms) in ended.collect::<Vec<_>>() {
             self.jobs.insert(0, self.manual_job(request, period_ms, context));
         }
-        let now_ms = context.now.ms();
         if self.jobs.len() >= JOBS_MAX {
             self.make_way(context);
         } else if let Some(job) = self.next_job(context) {
             self.learn_symbols(context);
+            let mut gaps = job.gaps.iter().filter_map(|id| context.owner.recorder.gaps.get(*id));
+            self.known_records.take_if(|_| gaps.any(|gap| gap.record.cause == GapCause::KafkaLostRecords));
             job.gaps.iter().for_each(|id| {
                 context.owner.recorder.gaps.schedule(*id).into_iter().for_each(|gap| gap.is_begun = true)
             });
@@ -379,7 +404,8 @@ impl Filler {
             let from_ms = job.bounds.from_ms.saturating_sub(self.rules.margin_ms + EARLY_ANSWER_MS);
             let offsets = job.before.as_ref().map(|positions| positions.offsets.clone());
             let look_back = if job.before.is_some() { 0 } else { SURVEY_LOOK_BACK };
-            self.read_topic(
+            self.known_records = None;
+            self.read_and_remember(
                 TopicScan { look_back, ..TopicScan::new(from_ms, offsets, Goal::Survey(Box::new(survey))) },
                 context,
             );
@@ -409,6 +435,18 @@ impl Filler {
     fn read_topic(&mut self, scan: TopicScan, context: &mut FillContext<'_>) {
         let ticket = self.next_ticket();
         context.outputs.push(WriterOutput::Scan { stream: context.config.stream, ticket, scan: Box::new(scan) });
+    }
+
+    /// Reads the topic, up to the records that are known already.
+    fn read_and_remember(&mut self, mut scan: TopicScan, context: &mut FillContext<'_>) {
+        let classifier = &self.tracker.classifier;
+        match self.known_records.as_ref().and_then(|known| known.starts(context.progress())) {
+            Some(starts) => scan.ends.clone_from(starts),
+            None => self.known_records = Some(Box::new(KnownRecords::new(classifier.clone(), context.progress()))),
+        }
+        self.known_records.iter_mut().for_each(|known| known.used_ms = context.now.ms());
+        scan.index = Some(Box::new(RecordIndex::new(classifier.clone())));
+        self.read_topic(scan, context);
     }
 
     /// Continues the round in progress.
@@ -448,11 +486,16 @@ impl Filler {
             return;
         }
         self.is_compacted = result.as_ref().map_or(self.is_compacted, |scan| scan.retained.is_compacted);
-        let result = result.map(|scan| {
+        let is_partial = result.as_ref().is_ok_and(|scan| !scan.ends.is_empty());
+        let result = result.map(|mut scan| {
             // The time of the oldest record may come from this node's clock while that was behind.
             let Retained { since_ms, .. } = scan.retained;
             let since_ms = if since_ms == 0 { 0 } else { context.reporter.clock.widen(0, since_ms).1 };
-            (scan.goal, Retained { since_ms, ..scan.retained })
+            let retained = Retained { since_ms, ..scan.retained };
+            if let Some(known) = self.known_records.as_mut().filter(|_| scan.index.is_some()) {
+                known.extend(&mut scan, retained);
+            }
+            (scan.goal, retained)
         });
         if let Start::CatchingUp { attempt } = self.start {
             return match result {
@@ -469,7 +512,11 @@ impl Filler {
                 round.job.surveyed(*survey, retained, &self.tracker);
                 round.stage = Stage::Done;
             }
+            (Ok(_), Stage::Scanning) if is_partial => self.look_up(&mut round, context),
             (Ok((Goal::Sightings(sightings), retained)), Stage::Scanning) => {
+                if self.known_records.as_ref().is_none_or(|known| known.index.is_too_large()) {
+                    self.round_ms = (2 * self.round_ms).min(ROUND_MS_MAX);
+                }
                 self.conclude(&mut round, Some((&sightings, retained)), context)
             }
             (Err(why), Stage::Surveying) => {

@@ -323,6 +323,11 @@ pub enum WriterOutput {
         stream: StreamId,
         slot: ConnectionSlot,
     },
+    /// Subscribe the connection in [`ConnectionSlot::Snapshots`] to these symbols. That connection subscribes to none by itself.
+    RequestSnapshots {
+        stream: StreamId,
+        symbols: Vec<Arc<str>>,
+    },
     /// Have the connection that has this subscription send a ping.
     Ping {
         stream: StreamId,

@@ -194,6 +194,9 @@ pub struct HistoryStatus {
     pub pause: Option<RequestPause>,
     /// Why checkpoints cannot be written.
     pub checkpoint_problem: Option<String>,
+    /// Set if the checkpoint topic has fewer replicas than the stream's topic, to both numbers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub too_few_replicas: Option<[usize; 2]>,
     /// How far this node's clock is ahead of Kafka's, rounded towards zero to a whole number of seconds.
     pub clock_ahead_ms: i64,
     /// Every earlier message is in the topic or in a gap. Only a market's stream reports it, because it changes all the time.
@@ -205,7 +208,7 @@ pub struct HistoryStatus {
     pub idle_until_ms: Option<u64>,
 }
 
-/// The order books that a stream fetches by HTTP.
+/// The order books that a stream fetches by HTTP, or renews over a further connection.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -215,6 +218,9 @@ pub struct BookStatus {
     pub missing: u64,
     /// Why a book keeps failing.
     pub problem: Option<String>,
+    /// The symbols whose fresh snapshots should have been written by now, and why the last attempt has failed.
+    pub overdue: u64,
+    pub overdue_reason: Option<String>,
 }
 
 impl BookStatus {

@@ -1,9 +1,10 @@
 //! Snapshots that do not come from the stream's subscriptions: order books from HTTP (`books`), and snapshots from a further
-//! connection (`places`). `breaks` finds the updates that are missing from a book. `stream/holds.rs` applies all three.
+//! connection (`refresh`). `breaks` finds the updates that are missing from a book. `stream/holds.rs` applies all three.
 
 pub(crate) mod books;
 pub(crate) mod breaks;
-pub(crate) mod places;
+mod places;
+pub(crate) mod refresh;
 
 use crate::reader::Reader;
 
@@ -33,4 +34,6 @@ pub struct UpdateNumbers {
 pub struct RefreshRules {
     pub is_snapshot: Reader<bool>,
     pub interval_ms: u64,
+    /// How many symbols one message can subscribe to; 0 if the connection cannot subscribe to single symbols.
+    pub symbols_per_message: usize,
 }

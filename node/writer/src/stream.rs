@@ -88,6 +88,8 @@ pub(crate) struct WriterStream {
     history: HistoryState,
     /// The symbols of `settings`.
     list: SymbolList,
+    /// The symbols of the connection that `marks` are from. That connection may have ended because the list has changed.
+    marked_list: SymbolList,
     /// Those that a connection may still lack, each with the time at which it was listed.
     awaited: BTreeMap<Symbol, u64>,
     filler: Option<Box<Filler>>,
@@ -127,6 +129,7 @@ impl WriterStream {
         let mut stream = Self {
             reporter: StreamReporter::new(&settings),
             list: SymbolList::of(&settings.symbols),
+            marked_list: SymbolList::default(),
             awaited: BTreeMap::new(),
             settings,
             numbering: FrameNumbering::default(),
@@ -197,7 +200,7 @@ impl WriterStream {
         self.settings = StreamConfig { since, node, identity, ..settings };
         self.replace_list();
         self.configure_books();
-        self.holds.books.iter_mut().for_each(|books| books.connection_changed());
+        self.holds.connection_changed();
         self.configure_fills(now);
     }
 
@@ -428,7 +431,7 @@ impl WriterStream {
         match event {
             SubscriptionEvent::Opened { subscription, connect_ms } => {
                 let id = self.numbering.opened(subscription);
-                self.marks = KnownMarks::default();
+                (self.marks, self.marked_list) = (KnownMarks::default(), self.list.clone());
                 self.refusals = Refusals::default();
                 self.lag.reconnected();
                 self.pauses.reconnected();

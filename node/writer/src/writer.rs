@@ -478,7 +478,7 @@ impl Writer {
             probe_kafka |= actions.probe_kafka;
             let pings = actions.pings.into_iter().flatten();
             self.outputs.extend(pings.map(|subscription| WriterOutput::Ping { stream: *id, subscription }));
-            // One stream at a time holds its traffic back for a further connection.
+            // One stream at a time has a further connection.
             if actions.is_refresh_due && !self.streams.values().any(|stream| stream.is_refreshing()) {
                 self.with(*id, now, |stream, _| stream.begin_refresh(now));
             }

@@ -1,8 +1,10 @@
 //! `wsctl connector probe`: has a node read a feed on two connections, and prints the keys that make it redundant.
 
+mod recipe;
+
 use std::{fmt::Write as _, path::PathBuf, time::Duration};
 
-use clap::Args;
+use clap::{Args, builder::ArgPredicate};
 use serde_json::json;
 use twinfeed_proto::admin::{
     ProbeFeedRequest, ProbeFeedResponse, feed_service_client::FeedServiceClient, probe_feed_response::Verdict,
@@ -10,6 +12,7 @@ use twinfeed_proto::admin::{
 
 use super::{create, set::key_value};
 use crate::{
+    completion,
     connection::Call,
     definitions::{Config, Definition},
     error::{EXIT_FAILURE, EXIT_OK, Error},
@@ -32,7 +35,7 @@ Examples:
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// WebSocket URL of the feed, ws:// or wss://
-    #[arg(required_unless_present_any = ["from_file", "url"], value_name = "URL")]
+    #[arg(required_unless_present_any = ["from_file", "url", "recipe"], value_name = "URL")]
     feed: Option<String>,
     /// The same, as in `connector create`
     #[arg(long, hide = true, conflicts_with = "feed")]
@@ -40,6 +43,12 @@ pub(crate) struct Arguments {
     /// File with one connector, in any format that `apply -f` accepts; - for stdin
     #[arg(long, short = 'f', value_name = "FILE")]
     from_file: Option<PathBuf>,
+    /// Check what a built-in recipe, or one part such as okx-spot-books, assumes about its venue
+    #[arg(long, value_name = "NAME", add = completion::recipes(), conflicts_with_all = ["feed", "url", "from_file", "subscribe", "header", "name", "topic"])]
+    recipe: Option<String>,
+    /// With --recipe: the symbols to try, separated by commas. Default: a few of the venue's list
+    #[arg(long, requires = "recipe", value_name = "LIST")]
+    symbols: Option<String>,
     /// Message to send after connecting, as text or @FILE; repeatable, sent in order
     #[arg(long, value_name = "JSON|@FILE")]
     subscribe: Vec<String>,
@@ -55,14 +64,18 @@ pub(crate) struct Arguments {
     /// Topic for the resulting configuration. Default: that of the file, or the name
     #[arg(long)]
     topic: Option<String>,
-    /// How long to read; a slow feed needs longer
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(2..=300))]
+    /// How long to read; a slow feed needs longer. With --recipe, the default is 15
+    #[arg(long, default_value_t = 5, default_value_if("recipe", ArgPredicate::IsPresent, "15"), value_parser = clap::value_parser!(u32).range(2..=300))]
     seconds: u32,
 }
 
 /// Returns 0 if the feed is redundant with the printed keys, and 1 otherwise.
 pub(crate) async fn run(invocation: &mut Invocation, arguments: Arguments) -> Result<u8, Error> {
-    let Arguments { feed, url, from_file, subscribe, header, config, name, topic, seconds } = arguments;
+    let Arguments { feed, url, from_file, recipe, symbols, subscribe, header, config, name, topic, seconds } =
+        arguments;
+    if let Some(recipe) = recipe {
+        return recipe::run(invocation, &recipe, config, symbols.as_deref(), seconds).await;
+    }
     let name = name.or_else(|| from_file.is_none().then(|| DEFAULT_NAME.to_owned()));
     let given = create::Arguments {
         name,

@@ -48,7 +48,7 @@ const fn cluster_change(path: &'static str, role: AccessRole) -> AdminMethod {
     AdminMethod { path, needs: RequiredPermission::RoleForAll(role), changes: true }
 }
 
-const METHODS: [AdminMethod; 49] = [
+const METHODS: [AdminMethod; 50] = [
     read_only("/twinfeed.admin.v1.ConnectorService/GetConnector"),
     read_only("/twinfeed.admin.v1.ConnectorService/ListConnectors"),
     read_only("/twinfeed.admin.v1.ConnectorService/CompareConnector"),
@@ -65,6 +65,7 @@ const METHODS: [AdminMethod; 49] = [
     },
     // Opens connections with the node's secrets, as a new connector would.
     connector_change("/twinfeed.admin.v1.FeedService/ProbeFeed"),
+    connector_change("/twinfeed.admin.v1.RecipeService/ProbeRecipe"),
     connector_change("/twinfeed.admin.v1.ConnectorService/CreateConnector"),
     connector_change("/twinfeed.admin.v1.ConnectorService/UpdateConnector"),
     connector_change("/twinfeed.admin.v1.ConnectorService/DeleteConnector"),

@@ -24,6 +24,13 @@ impl Condition<'_> {
             .map(|since_ms| format!("interrupted since {}: no subscription has continued the stream", time(since_ms)));
         let checkpoints =
             history.checkpoint_problem.as_ref().map(|why| format!("checkpoints cannot be written: {why}"));
+        let replicas = history.too_few_replicas.map(|[checkpoints, data]| {
+            format!(
+                "the topic twinfeed-checkpoints-{} has a replication factor of {checkpoints}, and the data has {data}, so a broker that \
+                 is down can stop all exports; add replicas with kafka-reassign-partitions.sh (docs/checkpoints.md#replicas)",
+                self.snapshot.state.cluster_id()
+            )
+        });
         let name = |id| self.snapshot.node_name(id);
         let kafka = clock_difference(history.clock_ahead_ms)
             .map(|by| format!("the clock of {} is {by} Kafka's; synchronise the clocks", name(now.owner)));
@@ -37,7 +44,9 @@ impl Condition<'_> {
             interruption,
             self.fill_note(),
             missing_books(&history.books),
+            overdue_books(&history.books),
             checkpoints,
+            replicas,
             kafka,
         ];
         notes.into_iter().flatten().chain(standbys).collect()
@@ -60,6 +69,11 @@ impl Condition<'_> {
 
 fn missing_books(BookStatus { symbols, missing, .. }: &BookStatus) -> Option<String> {
     (*missing > 0).then(|| format!("symbols without a valid order book: {missing} of {symbols}"))
+}
+
+fn overdue_books(BookStatus { symbols, overdue, overdue_reason, .. }: &BookStatus) -> Option<String> {
+    let reason = overdue_reason.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
+    (*overdue > 0).then(|| format!("order books whose fresh snapshot is overdue: {overdue} of {symbols}{reason}"))
 }
 
 fn open_gaps(history: &HistoryStatus, connector: &str) -> Option<String> {
@@ -148,6 +162,8 @@ mod tests {
     fn missing_books_are_a_note_and_a_problem_only_if_requests_fail() {
         let waiting = reported(json!({ "books": { "symbols": 200, "missing": 3 } }));
         assert_eq!(notes(&waiting), ["symbols without a valid order book: 3 of 200"]);
+        let overdue = reported(json!({ "books": { "symbols": 25, "overdue": 2, "overdue_reason": "A: 429" } }));
+        assert_eq!(notes(&overdue), ["order books whose fresh snapshot is overdue: 2 of 25 (A: 429)"]);
         let problems = |history| problems(&reported(history).snapshot, |_| true);
         assert_eq!(
             problems(json!({ "books": { "problem": "A: 400" } })),

@@ -63,9 +63,15 @@ fn decisive(report: &WriterReport) -> impl PartialEq + '_ {
             history.interrupted_since_ms.is_some(),
             fill,
             history.checkpoint_problem.is_some(),
+            history.too_few_replicas,
         ),
         (history.is_without_messages, tally.feed.awaits_data, tally.feed.unusual_silence),
-        (history.books.missing > 0, history.books.problem.is_some(), history.pause.is_some()),
+        (
+            history.books.missing > 0,
+            history.books.overdue > 0,
+            history.books.problem.is_some(),
+            history.pause.is_some(),
+        ),
     )
 }
 

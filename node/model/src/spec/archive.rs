@@ -65,6 +65,8 @@ pub struct ArchiveSpec {
     pub margin_ms: u64,
     /// The longest period of one request.
     pub period_ms_max: Option<u64>,
+    /// The number of items on a full page, or 0 if that is not known.
+    page_size: usize,
     pub age_ms_max: u64,
     pub bytes_max: usize,
     /// The value of `{to_cursor}` if no cursor after the gap is known.
@@ -109,6 +111,7 @@ impl ArchiveSpec {
             requests_per_minute: self.requests_per_minute,
             margin_ms: self.margin_ms,
             period_ms_max: self.period_ms_max,
+            page_size: self.page_size,
             age_ms_max: self.age_ms_max,
             bytes_max: self.bytes_max,
             allows_compaction: self.allows_compaction,
@@ -149,6 +152,7 @@ impl From<&BackfillSpec> for ArchiveSpec {
             requests_per_minute: u64::MAX,
             margin_ms: 0,
             period_ms_max: None,
+            page_size: 0,
             age_ms_max: 0,
             bytes_max: usize::MAX,
             cursor_end: String::new(),
@@ -205,6 +209,7 @@ impl ConfigReader<'_> {
             requests_per_minute: self.requests_per_minute(keys::BACKFILL_RATE),
             margin_ms: self.unsigned(keys::BACKFILL_MARGIN_MS),
             period_ms_max: Some(self.unsigned(keys::BACKFILL_PERIOD_MAX_MS)).filter(|ms| *ms > 0),
+            page_size: self.unsigned(keys::BACKFILL_PAGE_SIZE) as usize,
             age_ms_max: self.unsigned(keys::BACKFILL_AGE_MAX_MS),
             bytes_max: usize::try_from(self.unsigned(keys::BACKFILL_BYTES_MAX)).unwrap_or(usize::MAX),
             cursor_end: self.text(keys::BACKFILL_CURSOR_END).unwrap_or_default(),
@@ -307,7 +312,12 @@ impl ConfigReader<'_> {
         let in_last_item = self.pointer(keys::BACKFILL_PAGE_MESSAGE_FIELD);
         let first = self.text(keys::BACKFILL_PAGE_FIRST);
         if !request.uses(PAGE) {
-            for key in [keys::BACKFILL_PAGE_FIRST, keys::BACKFILL_PAGE_FIELD, keys::BACKFILL_PAGE_MESSAGE_FIELD] {
+            for key in [
+                keys::BACKFILL_PAGE_FIRST,
+                keys::BACKFILL_PAGE_FIELD,
+                keys::BACKFILL_PAGE_MESSAGE_FIELD,
+                keys::BACKFILL_PAGE_SIZE,
+            ] {
                 if self.is_given(key) {
                     self.lacks(key, "{page} in the request");
                 }

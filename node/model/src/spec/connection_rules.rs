@@ -39,6 +39,9 @@ pub struct ConnectionRules {
     /// The time for which frames that have been read may be collected before the writer gets them.
     #[doc(hidden)]
     pub collect_ms: u64,
+    /// How many attempts to connect the host allows, and within how many milliseconds.
+    #[doc(hidden)]
+    pub dial_limit: Option<(u32, u64)>,
 }
 
 /// A cursor that an operator has set. It expires by itself, because the next record has another cursor than `last`.
@@ -77,6 +80,7 @@ impl ConnectionRules {
 impl ConfigReader<'_> {
     pub(super) fn connection_rules(&mut self) -> ConnectionRules {
         self.needs(RENEW_MATCH, &[keys::RENEW_OVERLAP]);
+        self.needs(keys::HOST_CONNECTIONS_MAX, &[keys::HOST_CONNECTIONS_WINDOW_MS]);
         // The connector's own reader reports an invalid value.
         let commit_interval_ms = self.text(crate::spec_keys::COMMIT_INTERVAL_MS).and_then(|text| text.parse().ok());
         let rules = ConnectionRules {
@@ -86,6 +90,9 @@ impl ConfigReader<'_> {
                 0
             },
             collect_ms: if commit_interval_ms >= Some(LONG_COMMIT_INTERVAL_MS) { COLLECT_MS } else { 0 },
+            dial_limit: self.is_given(keys::HOST_CONNECTIONS_MAX).then(|| {
+                (self.unsigned(keys::HOST_CONNECTIONS_MAX) as u32, self.unsigned(keys::HOST_CONNECTIONS_WINDOW_MS))
+            }),
             skips_rejected: self.skips_rejected(),
             delimiter: self.delimiter(),
             fatal_close_codes: self.fatal_close_codes(),

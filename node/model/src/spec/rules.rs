@@ -7,7 +7,7 @@ use twinfeed_dedup::{Delivery, Fields, MessageIdentity};
 use twinfeed_writer::{reader::TextReader, snapshots::RefreshRules};
 
 use super::{
-    ConfigReader, FeedSpec,
+    ConfigReader, FeedSpec, SymbolRules,
     templates::{NamedVariable, is_template},
     variables::INPUT_ENCODINGS,
 };
@@ -20,7 +20,7 @@ use crate::{
 };
 
 const CURSOR_BYTES_MAX: usize = 1_024;
-/// The shortest interval between fresh snapshots. Each costs a connection, and pauses the topic.
+/// The shortest interval between fresh snapshots. Each costs a connection, and delays updates.
 const SNAPSHOT_INTERVAL_MS_MIN: u64 = 1_000;
 
 /// The optional rules of a feed. The default has none.
@@ -49,9 +49,10 @@ impl FeedRules {
 
     /// Returns how the feed's own snapshots are fetched again, if they are.
     #[doc(hidden)]
-    pub fn refresh(&self) -> Option<RefreshRules> {
+    pub fn refresh(&self, symbols: &SymbolRules) -> Option<RefreshRules> {
         let SnapshotSpec { is_snapshot, interval_ms } = self.snapshot.clone().filter(|it| it.interval_ms > 0)?;
-        Some(RefreshRules { is_snapshot: is_snapshot.into_reader(), interval_ms })
+        let symbols_per_message = symbols.template.as_ref().map_or(0, |template| template.symbols_per_message);
+        Some(RefreshRules { is_snapshot: is_snapshot.into_reader(), interval_ms, symbols_per_message })
     }
 }
 

@@ -13,7 +13,11 @@ pub struct SymbolTemplate {
     pub unsubscribe: Option<Secret>,
     pub(super) items: Vec<SymbolItem>,
     /// At least 1.
-    pub(super) symbols_per_message: usize,
+    #[doc(hidden)]
+    pub symbols_per_message: usize,
+    /// How many of its messages may await their answers at one time.
+    #[doc(hidden)]
+    pub unanswered_max: usize,
 }
 
 /// One of the entries that stand for a symbol in a list, with its placeholders.

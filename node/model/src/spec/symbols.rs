@@ -130,7 +130,8 @@ impl ConfigReader<'_> {
     }
 
     fn symbol_template(&mut self, names: &[String]) -> Option<SymbolTemplate> {
-        let dependent = [keys::SYMBOLS_ITEMS, keys::SYMBOLS_PER_MESSAGE, keys::SYMBOLS_UNSUBSCRIBE];
+        let dependent =
+            [keys::SYMBOLS_ITEMS, keys::SYMBOLS_PER_MESSAGE, keys::SYMBOLS_UNSUBSCRIBE, keys::SYMBOLS_UNANSWERED_MAX];
         self.needs(keys::SYMBOLS_SUBSCRIBE, &dependent);
         let unsubscribe = self.text_with_symbols(keys::SYMBOLS_UNSUBSCRIBE).map(Secret::new);
         let subscribe = self.text_with_symbols(keys::SYMBOLS_SUBSCRIBE)?;
@@ -150,6 +151,7 @@ impl ConfigReader<'_> {
             subscribe: Secret::new(subscribe),
             unsubscribe,
             items: self.symbol_items()?,
+            unanswered_max: self.unsigned(keys::SYMBOLS_UNANSWERED_MAX) as usize,
             symbols_per_message: if is_single { 1 } else { limit.unwrap_or(SYMBOLS_MAX).max(1) },
         };
         if template.expanded_bytes_max(names) > EXPANDED_BYTES_MAX {

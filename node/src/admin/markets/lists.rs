@@ -15,6 +15,7 @@ use twinfeed_net::{
 use twinfeed_recipes::{
     market_keys::{LIST_BYTES_MAX, REFRESH_MS, Settings, Source, public_part},
     placement::looks_truncated,
+    refusal_advice,
     symbols::some_of,
 };
 use twinfeed_runtime::clock::wall_ms;
@@ -84,7 +85,7 @@ impl Admin {
                 status @ (418 | 429) => {
                     Err(format!("the server answered {}", budgets.refused(&host, status, response.ban()).await.status))
                 }
-                status => Err(format!("the server answered {status}")),
+                status => Err(format!("the server answered {status}{}", refusal_advice(status))),
             }
         };
         let late = |_| format!("there was no complete response within {} s", READ_MAX.as_secs());

@@ -1,18 +1,23 @@
-//! `twinfeed.admin.v1.FeedService`.
+//! `twinfeed.admin.v1.FeedService` and `twinfeed.admin.v1.RecipeService`.
 
 use tonic::{Request, Response};
 use twinfeed_proto::admin::{
-    ProbeFeedRequest, ProbeFeedResponse, ProbeFinding, feed_service_server::FeedService, probe_feed_response,
+    ProbeAssumption, ProbeFeedRequest, ProbeFeedResponse, ProbeFinding, ProbeRecipeRequest, ProbeRecipeResponse,
+    feed_service_server::FeedService, probe_assumption::State, probe_feed_response,
+    recipe_service_server::RecipeService,
 };
 
 use super::{Answer, split_request};
-use crate::{admin::Admin, probe::Verdict};
+use crate::{
+    admin::Admin,
+    probe::{Assumption, Outcome, Verdict},
+};
 
 #[tonic::async_trait]
 impl FeedService for Admin {
     async fn probe_feed(&self, request: Request<ProbeFeedRequest>) -> Answer<ProbeFeedResponse> {
         let (caller, ProbeFeedRequest { name, config, seconds }) = split_request(request)?;
-        let report = self.probe(&caller, &name, &config.into_iter().collect(), seconds).await?;
+        let report = self.probe(&caller, &name, &config.into_iter().collect(), seconds, false).await?;
         let verdict = match report.verdict {
             Verdict::Redundant => probe_feed_response::Verdict::Redundant,
             Verdict::NeedsLogin => probe_feed_response::Verdict::NeedsLogin,
@@ -25,4 +30,22 @@ impl FeedService for Admin {
         let keys = report.keys.into_iter().collect();
         Ok(Response::new(ProbeFeedResponse { verdict: verdict.into(), summary: report.summary, findings, keys }))
     }
+}
+
+#[tonic::async_trait]
+impl RecipeService for Admin {
+    async fn probe_recipe(&self, request: Request<ProbeRecipeRequest>) -> Answer<ProbeRecipeResponse> {
+        let (caller, ProbeRecipeRequest { name, config, seconds }) = split_request(request)?;
+        let report = self.probe(&caller, &name, &config.into_iter().collect(), seconds, true).await?;
+        Ok(Response::new(ProbeRecipeResponse { assumptions: report.assumptions.into_iter().map(assumption).collect() }))
+    }
+}
+
+fn assumption(Assumption { subject, outcome, text }: Assumption) -> ProbeAssumption {
+    let (state, key) = match outcome {
+        Outcome::Holds => (State::Holds, ""),
+        Outcome::Broken { key } => (State::Broken, key),
+        Outcome::Unknown => (State::Unspecified, ""),
+    };
+    ProbeAssumption { subject: subject.to_owned(), state: state.into(), text, key: key.to_owned() }
 }

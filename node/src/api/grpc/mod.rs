@@ -34,6 +34,7 @@ use twinfeed_proto::{
         history_service_server::{HistoryServiceServer, SERVICE_NAME as HISTORY_SERVICE},
         maintenance_service_server::{MaintenanceServiceServer, SERVICE_NAME as MAINTENANCE_SERVICE},
         market_service_server::{MarketServiceServer, SERVICE_NAME as MARKET_SERVICE},
+        recipe_service_server::{RecipeServiceServer, SERVICE_NAME as RECIPE_SERVICE},
     },
 };
 use twinfeed_runtime::supervise::JobError;
@@ -79,6 +80,7 @@ impl Admin {
             .add_service(HistoryServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
             .add_service(MaintenanceServiceServer::new(self.clone()).max_decoding_message_size(BACKUP_BYTES_MAX))
             .add_service(MarketServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
+            .add_service(RecipeServiceServer::new(self.clone()).max_decoding_message_size(bytes_max))
             .add_service(health_service)
             .add_service(reflection().build_v1()?)
             .add_service(reflection().build_v1alpha()?);
@@ -118,6 +120,7 @@ impl Admin {
             health.set_service_status(HISTORY_SERVICE, serving).await;
             health.set_service_status(MAINTENANCE_SERVICE, serving).await;
             health.set_service_status(MARKET_SERVICE, serving).await;
+            health.set_service_status(RECIPE_SERVICE, serving).await;
             if raft.changed().await.is_err() {
                 // Raft has stopped and reports that itself; this job must not be the one to end the node.
                 std::future::pending::<()>().await;
@@ -150,5 +153,6 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         .with_service_name(HISTORY_SERVICE)
         .with_service_name(MAINTENANCE_SERVICE)
         .with_service_name(MARKET_SERVICE)
+        .with_service_name(RECIPE_SERVICE)
         .with_service_name("grpc.health.v1.Health")
 }

@@ -13,7 +13,8 @@ use crate::pipeline::requests::RequestKind;
 
 impl WriterActor {
     pub(super) fn record(&mut self, stream: StreamId, epoch: Epoch, entries: Vec<HistoryEntry>) {
-        let written = checkpoints::record(&self.options.kafka, stream.0, entries);
+        let topic = self.stream_table.setup(stream).map(|setup| setup.target.topic.clone());
+        let written = checkpoints::record_beside(&self.options.kafka, topic, stream.0, entries);
         self.requests.start(stream, RequestKind::Record, async move {
             WriterInput::Recorded { stream, epoch, result: written.await.map(receipt) }
         });
@@ -31,5 +32,6 @@ impl WriterActor {
 fn receipt(written: checkpoints::Written) -> Receipt {
     let us = |at: Instant| at.saturating_duration_since(*CLOCK_ORIGIN).as_micros() as u64;
     let time = |(unix_ms, sent, answered)| KafkaTime { unix_ms, sent_us: us(sent), answered_us: us(answered) };
-    Receipt { offset: written.offset, time: written.time.map(time) }
+    let replicas = written.shortage.map(|shortage| [shortage.checkpoints, shortage.data]);
+    Receipt { offset: written.offset, time: written.time.map(time), too_few_replicas: replicas }
 }

@@ -505,7 +505,7 @@ async fn a_refusal_is_reported_with_its_body() {
     for (answer, expected) in [
         (
             "HTTP/1.1 403 Forbidden\r\nContent-Length: 22\r\n\r\n{\"error\":\n \"no agent\"}",
-            r#"the server answered 403 (check websocket.auth.token and websocket.headers); response body: {"error": "no agent"}"#,
+            r#"the server answered 403 (check websocket.auth.token and websocket.headers, and whether the provider serves this node's country); response body: {"error": "no agent"}"#,
         ),
         (
             "HTTP/1.1 400 Bad Request\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nbad\r\n5\r\n path\r\n0\r\n\r\n",

@@ -177,6 +177,7 @@ fn the_settings_of_an_archive_become_the_rules_of_its_fills() {
         ("twinfeed.backfill.period.max.ms", "25000"),
         ("twinfeed.backfill.bytes.max", "1024"),
     ]);
+    assert_eq!((set.page_size, rules(&[PAGED, ("twinfeed.backfill.page.size", "500")]).page_size), (0, 500));
     assert!(set.is_archived.is_some() && set.allows_compaction && set.age_ms_max == 5_000);
     assert_eq!((set.requests_per_minute, set.period_ms_max, set.bytes_max), (300, Some(25_000), 1_024));
 }

@@ -120,6 +120,7 @@ impl Writer {
             // The released settings ask for none of these.
             WriterOutput::AwaitBookTurn { .. }
             | WriterOutput::FetchBook { .. }
+            | WriterOutput::RequestSnapshots { .. }
             | WriterOutput::Scan { .. }
             | WriterOutput::FillEnded { .. }
             | WriterOutput::Record { .. }

@@ -22,6 +22,8 @@ pub struct ArchiveRules {
     pub requests_per_minute: u64,
     pub margin_ms: u64,
     pub period_ms_max: Option<u64>,
+    /// The number of items on a full page, or 0 if that is not known.
+    pub page_size: usize,
     pub age_ms_max: u64,
     pub bytes_max: usize,
     /// Each record has a key of its own, so compaction removes none.
@@ -65,6 +67,7 @@ impl ArchiveRules {
             requests_per_minute: u64::MAX,
             margin_ms: 0,
             period_ms_max: None,
+            page_size: 0,
             age_ms_max: u64::MAX,
             bytes_max: usize::MAX,
             allows_compaction: false,

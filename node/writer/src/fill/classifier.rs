@@ -52,12 +52,12 @@ pub(super) struct Class {
 }
 
 /// Returns a symbol's letters and digits in lower case. Feeds and archives often differ in the rest.
-pub(super) fn plain(symbol: &str) -> String {
+pub(crate) fn plain(symbol: &str) -> String {
     symbol.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 /// Returns a text, and then its words.
-pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     std::iter::once(text).chain(text.split(['@', '.', ':', ' ']))
 }
 

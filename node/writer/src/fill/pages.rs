@@ -7,6 +7,9 @@ use super::{ArchiveItem, ArchivePage, ArchiveRules, PageOrder};
 /// An archive that limits its answers is assumed to allow at least this many items.
 pub(super) const LIMIT_MIN: usize = 10;
 const SHORT_PAGES_MAX: usize = 5;
+const SAME_PAGE: &str = "sent the same page twice; check where the request has {page}";
+const STUCK: &str = "sent the same full page twice, so it ignores {page} or has more items with one time than fit on a page; if its pages can \
+     be longer, set twinfeed.backfill.page.size";
 
 /// One series of requests that differ only in `{page}`.
 #[derive(Debug, Default)]
@@ -20,6 +23,10 @@ pub(super) struct Pages {
     previous: Vec<ArchiveItem>,
     seen: HashSet<u64>,
     longest: usize,
+    /// The longest page that the archive has sent for any request.
+    pub(super) longest_ever: usize,
+    /// The last page had a new token but no new item.
+    is_stalled: bool,
     /// The archive leaves out the items that have the requested value, so requests go back by this much.
     step_back: i128,
 }
@@ -28,47 +35,77 @@ impl Pages {
     /// Takes a response, and returns whether another page follows. The error completes "the archive …".
     pub(super) fn take(&mut self, page: ArchivePage, rules: &ArchiveRules) -> Result<bool, String> {
         let ArchivePage { items, page: asked, next, .. } = page;
+        let is_short = items.len() < rules.page_size;
         self.next = match rules.paging {
             PageOrder::None => {
                 self.pages.push(items);
                 return Ok(false);
             }
             PageOrder::LastItem => self.continue_from_item(items, &asked, rules.has_end)?,
-            PageOrder::Token => {
-                let next = next.filter(|next| !["", "null", asked.as_str()].contains(&next.as_str()));
-                // The last page may only repeat the end of the page before, which is all that a quiet symbol has.
-                if next.is_some() || items.len() >= LIMIT_MIN || digests(&items) != digests(&self.previous) {
-                    self.append(items)?;
-                }
-                next
-            }
+            PageOrder::Token => self.continue_from_token(items, &asked, next)?,
             PageOrder::Numbered => {
                 // Only the last page may be short. The items that another one lacks are on no page.
                 if !items.is_empty() && !self.pages.is_empty() && self.previous.len() < self.longest.max(items.len()) {
                     return Err("sent a page that is shorter than others, and is not the last".to_owned());
                 }
                 let next = asked.parse::<u64>().ok().filter(|_| !items.is_empty());
-                self.append(items)?;
+                if !items.is_empty() && digests(&items) == digests(&self.previous) {
+                    return Err(SAME_PAGE.to_owned());
+                }
+                if self.overlap(&items) > 0 {
+                    return Err("sent pages that overlap; name the end of the period in the request".to_owned());
+                }
+                self.append(items, 0);
                 next.map(|number| number.saturating_add(1).to_string())
             }
         };
+        self.next.take_if(|_| is_short);
         Ok(self.next.is_some())
     }
 
-    /// Adds a page that shares no item with the others, except that the feed may have repeated a message where they meet.
-    fn append(&mut self, items: Vec<ArchiveItem>) -> Result<(), String> {
-        if !items.is_empty() && digests(&items) == digests(&self.previous) {
-            return Err("sent the same page twice; check where the request has {page}".to_owned());
+    /// Adds a page that may begin with any number of earlier items, and returns the next token.
+    fn continue_from_token(
+        &mut self,
+        items: Vec<ArchiveItem>,
+        asked: &str,
+        next: Option<String>,
+    ) -> Result<Option<String>, String> {
+        let is_unchanged = next.as_deref() == Some(asked);
+        let next = next.filter(|next| !["", "null", asked].contains(&next.as_str()));
+        let is_end_of_previous = !items.is_empty() && digests(&self.previous).ends_with(&digests(&items));
+        let is_repeat = is_end_of_previous && (is_unchanged || items.len() == self.previous.len());
+        let was_stalled = std::mem::replace(&mut self.is_stalled, is_repeat);
+        if !is_repeat {
+            let overlap = self.overlap(&items);
+            self.append(items, overlap);
+            return Ok(next);
         }
+        // The last items are all that a quiet symbol has. A full page may hide more.
+        if self.may_be_full(items.len()) {
+            if next.is_some() {
+                return Err(SAME_PAGE.to_owned());
+            }
+            self.doubt = Some(STUCK.to_owned());
+        }
+        Ok(next.filter(|_| !was_stalled))
+    }
+
+    /// Returns whether no page is known to hold more items than this.
+    fn may_be_full(&self, count: usize) -> bool {
+        count >= self.longest.max(self.longest_ever).max(LIMIT_MIN)
+    }
+
+    /// Returns how many items at the start of a page are known, or 0 if they are so few that the feed may have repeated them.
+    fn overlap(&self, items: &[ArchiveItem]) -> usize {
         let known = items.iter().take_while(|item| self.seen.contains(&item.digest)).map(|item| item.digest);
-        if known.collect::<HashSet<_>>().len() > LIMIT_MIN {
-            return Err("sent pages that overlap; name the end of the period in the request".to_owned());
-        }
+        if known.clone().collect::<HashSet<_>>().len() > LIMIT_MIN { known.count() } else { 0 }
+    }
+
+    fn append(&mut self, items: Vec<ArchiveItem>, overlap: usize) {
         self.seen.extend(items.iter().map(|item| item.digest));
         self.longest = self.longest.max(items.len());
-        self.previous.clone_from(&items);
-        self.pages.push(items);
-        Ok(())
+        self.pages.push(items[overlap..].to_vec());
+        self.previous = items;
     }
 
     /// Adds a page that begins at the last item of the one before, and returns where the next one begins.
@@ -98,7 +135,7 @@ impl Pages {
             };
             return Ok(Some((last + self.step_back).to_string()));
         }
-        let is_full = count >= self.longest.max(LIMIT_MIN);
+        let is_full = self.may_be_full(count);
         let is_shorter = count < self.longest;
         self.longest = self.longest.max(count);
         let Some(last) = values.last() else { return Ok(None) };
@@ -106,7 +143,8 @@ impl Pages {
             last.parse::<i128>().map_or_else(|_| last.clone(), |last| last.saturating_add(self.step_back).to_string());
         let is_stuck = !is_first && (new.is_empty() || next == asked);
         if is_stuck && is_full && values.iter().all(|value| value == last) {
-            let why = "has more items with one value of twinfeed.backfill.page.message.field than fit on a page";
+            let why = "has more items with one value of twinfeed.backfill.page.message.field than fit on a page; if its pages can \
+                       be longer, set twinfeed.backfill.page.size";
             self.doubt = Some(why.to_owned());
         }
         self.previous = items;

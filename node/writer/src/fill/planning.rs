@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{
     Addressing, FillContext, Filler,
     classifier::{plain, words},
-    job::{Job, Purpose, SOON_MS, first_after},
+    job::{Job, Part, PartState, Purpose, SOON_MS, first_after},
     scan::Bounds,
 };
 use crate::{
@@ -95,6 +95,24 @@ impl Filler {
         self.rules.addressing == Addressing::Numbers && gap.is_own && !gap.record.numbers.is_empty() && is_recent
     }
 
+    /// Returns whether a hole in the numbers lies in another gap whose fill has yet to ask for one of its symbols. A job of its own would
+    /// repeat that request, and read the topic again. `jobless` has the gaps that are about to get a job.
+    fn awaits_wider_fill(&self, hole: &KeptGap, jobless: &[(u64, &KeptGap)]) -> bool {
+        let GapRecord { from_ms, to_ms, numbers, .. } = &hole.record;
+        let overlaps = |bounds: Bounds| bounds.from_ms <= *to_ms && *from_ms <= bounds.to_ms;
+        let is_wider = |gap: &GapRecord| gap.numbers.is_empty() && gap.symbols.is_empty() && overlaps(Bounds::of(gap));
+        let will_ask = |job: &Job| {
+            let is_untried = |part: &Part| part.state == PartState::Due && part.failures == 0;
+            let scope = self.scope(&hole.record).unwrap_or_else(|| [Symbol::default()].into());
+            job.problem.is_none() && scope.iter().any(|symbol| job.parts.get(symbol).is_some_and(is_untried))
+        };
+        let wider = self.jobs.iter().filter(|job| job.purpose == Purpose::Gaps && job.listed.is_empty());
+        !numbers.is_empty()
+            && !self.is_own_hole(hole)
+            && (jobless.iter().any(|(_, gap)| is_wider(&gap.record))
+                || wider.filter(|job| overlaps(job.bounds)).any(will_ask))
+    }
+
     /// Returns the job for the next gap that is due, with those near it.
     pub(super) fn next_job(&self, context: &mut FillContext<'_>) -> Option<Job> {
         let (now_ms, wall_ms) = (context.now.ms(), context.now.wall_ms());
@@ -103,7 +121,8 @@ impl Filler {
             let is_young = wall_ms.saturating_sub(gap.record.to_ms) <= self.rules.age_ms_max;
             is_wanted && is_young && gap.due_ms <= now_ms && !self.jobs.iter().any(|job| job.gaps.contains(id))
         };
-        let due = context.owner.recorder.gaps.open().filter(is_due);
+        let jobless: Vec<(u64, &KeptGap)> = context.owner.recorder.gaps.open().filter(is_due).collect();
+        let due = jobless.iter().copied().filter(|(_, gap)| !self.awaits_wider_fill(gap, &jobless));
         let mut due: Vec<(u64, u64, bool)> =
             due.map(|(id, gap)| (id, gap.record.to_ms, self.is_own_hole(gap))).collect();
         due.retain(|(_, to_ms, is_own_hole)| {

@@ -26,7 +26,7 @@ use crate::{
 
 /// A round ends its requests at this size or after this time, so that its progress is recorded.
 const ROUND_BYTES: usize = 16 * 1024 * 1024;
-const ROUND_MS: u64 = 20_000;
+pub(super) const ROUND_MS: u64 = 20_000;
 /// How often a request is tried during an outage of the archive, and the pauses unless it asks for longer ones.
 const ATTEMPTS: u32 = 5;
 const OUTAGE_PAUSE: Backoff = Backoff::from_millis(500, 30_000);
@@ -128,7 +128,7 @@ impl Filler {
     }
 
     fn begin_part(&mut self, round: &mut Round, context: &mut FillContext<'_>) {
-        let has_time = context.now.ms() < round.began_ms + ROUND_MS && round.fetched_bytes() < ROUND_BYTES;
+        let has_time = context.now.ms() < round.began_ms + self.round_ms && round.fetched_bytes() < ROUND_BYTES;
         let Some(symbol) = round.queue.pop_front().filter(|_| has_time) else {
             return self.end_requests(round, context);
         };
@@ -278,7 +278,9 @@ impl Filler {
     }
 
     fn scan(&mut self, round: &mut Round, context: &mut FillContext<'_>) {
-        let Some(from_ms) = self.scan_from_ms(round, context) else { return self.conclude(round, None, context) };
+        if self.scan_from_ms(round, context).is_none() {
+            return self.conclude(round, None, context);
+        }
         let items = round.fetched.iter().flat_map(|(_, _, fetched)| &fetched.answer().items);
         round.watched = items.map(|item| (item.fingerprint, false)).collect();
         round.known_before_scan.clone_from(&round.watched);
@@ -287,9 +289,26 @@ impl Filler {
             .retain(|fingerprint, _| context.owner.merge.knows(Fingerprint::from_u128(*fingerprint)));
         // Nothing is written until the records that are queued now have been committed, and so watched.
         context.owner.archived_through = context.owner.merge.next_sequence() - 1;
-        let goal = Goal::Sightings(round.watched.keys().map(|fingerprint| (*fingerprint, Vec::new())).collect());
+        self.look_up(round, context);
+    }
+
+    /// Finds the fetched messages among the known records, and first reads the part of the topic that is not known.
+    pub(super) fn look_up(&mut self, round: &mut Round, context: &mut FillContext<'_>) {
+        let Some(from_ms) = self.scan_from_ms(round, context) else { return self.conclude(round, None, context) };
+        let from_ms = context.reporter.clock.earliest_received(from_ms);
         let offsets = round.job.before.as_ref().map(|positions| positions.offsets.clone());
-        self.read_topic(TopicScan::new(context.reporter.clock.earliest_received(from_ms), offsets, goal), context);
+        let mut items = round.fetched.iter().flat_map(|(_, _, fetched)| &fetched.answer().items);
+        self.known_records.take_if(|known| {
+            known.starts(context.progress()).is_none() || !items.all(|item| known.index.keeps(&item.message))
+        });
+        self.known_records.iter_mut().for_each(|known| known.used_ms = context.now.ms());
+        let known = self.known_records.as_ref().and_then(|it| Some((it, it.covers(from_ms, offsets.as_ref())?)));
+        if let Some((known, retained)) = known {
+            let sightings = known.sightings(round.watched.keys().copied());
+            return self.conclude(round, Some((&sightings, retained)), context);
+        }
+        let goal = Goal::Sightings(round.watched.keys().map(|fingerprint| (*fingerprint, Vec::new())).collect());
+        self.read_and_remember(TopicScan::new(from_ms, offsets, goal), context);
         round.stage = Stage::Scanning;
     }
 

@@ -9,6 +9,7 @@ use twinfeed_dedup::FrameKind;
 
 use super::{
     classifier::{Classifier, SYMBOLS_MAX, kind_of},
+    index::RecordIndex,
     positions::{KINDS_MAX, KnownNumbers, Samples, Tracker, Undated, keep_sample},
 };
 use crate::{
@@ -17,7 +18,7 @@ use crate::{
 };
 
 /// More copies of one message than this are not kept. A feed that repeats it so often sends it at all times.
-const SIGHTINGS_MAX: usize = 10_000;
+pub(super) const SIGHTINGS_MAX: usize = 10_000;
 
 /// Every connection gets a message within this time.
 pub(crate) const SKEW_MS: u64 = 500;
@@ -42,8 +43,12 @@ pub struct TopicScan {
     pub from_ms: u64,
     pub look_back: i64,
     pub offsets: Option<TopicOffsets>,
-    /// The caller sets this.
+    /// These partitions are read only up to these offsets, because their later records are known.
+    pub ends: TopicOffsets,
+    /// The caller sets these two. `starts` has the offset at which it began to read each partition.
     pub retained: Retained,
+    pub starts: TopicOffsets,
+    pub(super) index: Option<Box<RecordIndex>>,
     pub(super) goal: Goal,
 }
 
@@ -197,11 +202,13 @@ impl Survey {
 
 impl TopicScan {
     pub(super) fn new(from_ms: u64, offsets: Option<TopicOffsets>, goal: Goal) -> Self {
-        Self { from_ms, look_back: 0, offsets, retained: Retained::default(), goal }
+        let (ends, retained, starts, index) = Default::default();
+        Self { from_ms, look_back: 0, offsets, ends, retained, starts, index, goal }
     }
 
     /// Takes a record. The partitions may be read one after the other.
     pub fn note(&mut self, record: &TopicRecord<'_>) {
+        self.index.iter_mut().for_each(|index| index.note(record));
         match &mut self.goal {
             Goal::Sightings(sightings) => {
                 if let Some(found) = sightings.get_mut(&record.fingerprint).filter(|found| found.len() < SIGHTINGS_MAX)

@@ -22,6 +22,8 @@ const PASSES_MAX: u32 = 4;
 pub(super) struct Limits {
     /// The most items that one answer has had.
     longest: usize,
+    /// The most items that one page has had.
+    longest_page: usize,
     /// The longest range of cursors to ask for, after the archive has refused one.
     pub(super) cursor_span: Option<u128>,
 }
@@ -118,6 +120,8 @@ impl WindowFetch {
         self.answer.absent_pointer = self.answer.absent_pointer.take().or(page.absent_pointer.take());
         self.answer.excerpt = std::mem::take(&mut page.excerpt);
         let kept = self.pages.pages.len();
+        limits.longest_page = limits.longest_page.max(page.items.len());
+        self.pages.longest_ever = limits.longest_page;
         let has_next = self.pages.take(page, rules)?;
         // A page that does not join the one before is not kept, so its records do not end the series.
         for message in self.pages.pages[kept..].iter().flatten().filter_map(|item| item.message.as_ref()) {
@@ -354,6 +358,12 @@ mod tests {
     #[test]
     fn a_quiet_symbols_only_item_may_also_begin_the_next_page() {
         assert_eq!(follow(true, |_| vec![70]), (2, None));
+    }
+
+    #[test]
+    fn pages_may_overlap_by_any_number_of_items_and_only_a_repeated_full_page_is_in_doubt() {
+        assert_eq!(follow(true, |page| Vec::from_iter([10..50, 20..60, 45..60][page as usize].clone())), (3, None));
+        assert!(follow(true, |_| Vec::from_iter(10..50)).1.unwrap().contains("the same full page twice"));
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub struct Receipt {
     pub offset: i64,
     /// `None` if the topic keeps the producer's timestamps.
     pub time: Option<KafkaTime>,
+    /// Set if the checkpoint topic has fewer replicas than the stream's topic, to both numbers.
+    pub too_few_replicas: Option<[usize; 2]>,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +65,7 @@ pub(crate) struct Recorder {
     has_claimed: bool,
     /// Why the last write has failed.
     pub(crate) problem: Option<String>,
+    pub(crate) too_few_replicas: Option<[usize; 2]>,
 }
 
 impl Recorder {

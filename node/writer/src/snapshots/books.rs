@@ -345,6 +345,7 @@ impl Books {
             symbols: self.symbols.len() as u64,
             missing: self.symbols.values().filter(|symbol| symbol.valid_since_ms.is_none()).count() as u64,
             problem: self.unrecognised_problem().or(failure),
+            ..BookStatus::default()
         }
     }
 }

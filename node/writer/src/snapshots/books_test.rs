@@ -258,7 +258,7 @@ fn a_book_from_a_cache_is_requested_only_after_its_symbol_has_been_held_for_as_l
         let records = &market.topic.records;
         let at = records.iter().position(|it| it.starts_with("book")).expect("a book");
         assert!(records[at - 1].ends_with(&records[at].replace("book", "-")), "{:?}", &records[at - 1..=at]);
-        assert_eq!(market.books.status(), BookStatus { symbols: 1, missing: 0, problem: None });
+        assert_eq!(market.books.status(), BookStatus { symbols: 1, ..BookStatus::default() });
     }
 }
 

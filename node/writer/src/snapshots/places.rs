@@ -19,6 +19,7 @@ pub(crate) enum Unplaced {
     NoSnapshot,
     NoUpdates,
     Ambiguous,
+    TooLate,
 }
 
 impl std::fmt::Display for Unplaced {
@@ -27,6 +28,7 @@ impl std::fmt::Display for Unplaced {
             Self::NoSnapshot => "the connection delivered no message that matches twinfeed.snapshot.match",
             Self::NoUpdates => "too few updates followed on both connections",
             Self::Ambiguous => "the update that followed a snapshot was sent more than once",
+            Self::TooLate => "an update that followed the snapshot had been written already",
         })
     }
 }
@@ -55,8 +57,10 @@ pub(crate) fn places(
     };
     let symbols: Vec<_> = further.iter().map(|frame| symbol?.read(&frame.payload)).collect();
     let mut places = Vec::new();
-    for (index, snapshot) in further.iter().enumerate().filter(|(_, frame)| is_snapshot.read(&frame.payload)) {
-        let next = (index + 1..further.len()).find(|next| symbols[index].is_some() && symbols[*next] == symbols[index]);
+    let are_snapshots: Vec<bool> = further.iter().map(|frame| is_snapshot.read(&frame.payload)).collect();
+    for (index, snapshot) in further.iter().enumerate().filter(|(index, _)| are_snapshots[*index]) {
+        let later = (index + 1..further.len()).filter(|later| !are_snapshots[*later]);
+        let next = later.clone().find(|next| symbols[index].is_some() && symbols[*next] == symbols[index]);
         if let Some((_, fingerprint)) = next.and_then(|next| shared[next])
             && let [position] = positions[&fingerprint][..]
         {
@@ -65,6 +69,11 @@ pub(crate) fn places(
         }
         let following: Vec<_> = shared[index + 1..].iter().flatten().copied().collect();
         let update = following.iter().position(is_update).ok_or(Unplaced::NoUpdates)?;
+        // The book would lack an update that only the further connection has.
+        let mut skipped = later.take_while(|later| shared[*later] != Some(following[update]));
+        if skipped.any(|it| shared[it].is_none() && Shape::of(&further[it].payload) == following[update].0) {
+            return Err(Unplaced::NoUpdates);
+        }
         let [mut position] = positions[&following[update].1][..] else { return Err(Unplaced::Ambiguous) };
         // A message of a rare kind before it may be an update too, unless it recurs unchanged.
         for (_, earlier) in following[..update].iter().rev() {
@@ -111,6 +120,7 @@ mod tests {
         assert_eq!(placed("book,beat,beat", "beat,up 1"), Err(Unplaced::NoUpdates));
         assert_eq!(placed("book,rare,up 2,up 3", "rare,up 1,up 2,up 3"), Err(Unplaced::NoUpdates));
         assert_eq!(placed("book,up 3,up 4", "up 1,up 2"), Err(Unplaced::NoUpdates));
+        assert_eq!(placed("book,up 1,up 2,up 3", "up 2,up 3"), Err(Unplaced::NoUpdates));
         assert_eq!(placed("book,up 1,up 2", "up 1,up 1,up 2"), Err(Unplaced::Ambiguous));
     }
 }

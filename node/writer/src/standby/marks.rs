@@ -20,8 +20,8 @@ pub(super) struct MarkRelay {
     clock_offset_ms: Option<i64>,
     /// The marks that were last scheduled, and whether the clock offset was known then.
     scheduled: Option<(SubscriptionId, KnownMarks, bool)>,
-    /// Marks that wait until the frames before this index have been sent.
-    pending: Option<(SubscriptionId, u64, KnownMarks)>,
+    /// Marks that wait until the frames before this index have been sent, and the list of their connection.
+    pending: Option<(SubscriptionId, u64, KnownMarks, SymbolList)>,
     /// The list of symbols that was last reported to the owner.
     told: SymbolList,
 }
@@ -67,20 +67,20 @@ impl StreamStandby {
         }
     }
 
-    /// Schedules the marks of the live subscription, if the owner does not have them.
-    pub(crate) fn offer_marks(&mut self, marks: KnownMarks) {
+    /// Schedules the marks of the last subscription, if the owner does not have them. `list` has that subscription's symbols.
+    pub(crate) fn offer_marks(&mut self, marks: KnownMarks, list: &SymbolList) {
         let Some((id, next_index)) = self.retention.received() else { return };
         let offered = Some((id, marks, self.marks.clock_offset_ms.is_some()));
-        let is_waiting = self.marks.pending.is_some_and(|(pending, ..)| pending == id);
+        let is_waiting = self.marks.pending.as_ref().is_some_and(|(pending, ..)| *pending == id);
         if self.marks.scheduled != offered && !is_waiting {
             self.marks.scheduled = offered;
-            self.marks.pending = Some((id, next_index, marks));
+            self.marks.pending = Some((id, next_index, marks, list.clone()));
         }
     }
 
-    /// Returns the list of the live connection, if the owner does not have it.
-    pub(crate) fn tell_list(&mut self, list: &SymbolList) -> Option<SymbolList> {
-        (std::mem::replace(&mut self.marks.told, list.clone()) != *list).then(|| list.clone())
+    /// Returns the list, if the owner does not have it.
+    fn tell_list(&mut self, list: SymbolList) -> Option<SymbolList> {
+        (std::mem::replace(&mut self.marks.told, list.clone()) != list).then_some(list)
     }
 
     /// Returns the marks that are due. They precede any other message that is due.
@@ -91,11 +91,12 @@ impl StreamStandby {
         if !std::mem::replace(&mut self.marks.is_declared, true) {
             return Some(StandbyMarks { continuing: self.marks.continuing.map(|id| id.0), ..StandbyMarks::default() });
         }
-        let (id, _, marks) = self.marks.pending.filter(|(id, index, _)| self.has_sent(Some((*id, *index))))?;
-        self.marks.pending = None;
+        let is_due = self.marks.pending.as_ref().is_some_and(|(id, index, ..)| self.has_sent(Some((*id, *index))));
+        let (id, _, marks, list) = self.marks.pending.take_if(|_| is_due)?;
         let confirmation = marks.subscribed.map(|(_, confirmation)| confirmation);
         Some(StandbyMarks {
             subscription: id.0,
+            list: marks.subscribed.and_then(|_| self.tell_list(list)),
             subscribed_ago_ms: marks.subscribed.map(|(at_ms, _)| now_ms.saturating_sub(at_ms)),
             is_acknowledged: confirmation == Some(Confirmation::Acknowledged),
             is_single_request: confirmation == Some(Confirmation::SingleRequest),

@@ -356,6 +356,7 @@ impl WriterStream {
             return;
         }
         let recorder = &mut owner.recorder;
+        recorder.too_few_replicas = result.as_ref().map_or(recorder.too_few_replicas, |it| it.too_few_replicas);
         if result.is_ok() && !recorder.is_answered() {
             // The first gaps were reported before the clocks had been compared.
             let (_, latest_ms) = self.reporter.clock.widen(0, now.wall_ms());
@@ -514,9 +515,10 @@ impl WriterStream {
             oldest_gap_ms: open.iter().map(|gap| gap.from_ms).min(),
             interrupted_since_ms: through_ms.filter(|_| owner.recorder.part.interrupted),
             fill,
-            books: self.holds.books.as_ref().map(|books| books.status()).unwrap_or_default(),
+            books: self.holds.status(now),
             pause: self.history.pause.clone().filter(|it| now.wall_ms().saturating_sub(PAUSE_SHOWN_MS) < it.until_ms),
             checkpoint_problem: owner.recorder.problem.clone(),
+            too_few_replicas: owner.recorder.too_few_replicas,
             clock_ahead_ms: self.reporter.clock.ahead_ms(now).unwrap_or(0) / 1_000 * 1_000,
         });
     }

@@ -1,7 +1,7 @@
 //! Holds a stream's traffic back while a snapshot is fetched, because that is older than the updates which arrive meanwhile.
 //!
-//! The request for a book holds its symbol, and a further connection holds all symbols. Only the owner's connection is held by
-//! symbol. The other traffic, which is the marks and the other subscription, is deferred until the holds that began before it have
+//! The request for a book, by HTTP or on a further connection, holds its symbol. Only the owner's connection is held by symbol.
+//! The other traffic, which is the marks and the other subscription, is deferred until the holds that began before it have
 //! ended. So a mark never passes a held update, and the other subscription cannot supply one before its snapshot is written.
 //! `other_side` has the case in which only the other subscription works.
 
@@ -21,9 +21,10 @@ use crate::{
     history::GapRecord,
     io::{ConnectionSlot, Now, WriterOutput},
     relay::StandbyMessage,
+    report::BookStatus,
     snapshots::{
         books::{BookSink, Books},
-        places::places,
+        refresh::Refresher,
     },
 };
 
@@ -31,14 +32,6 @@ use crate::{
 const DEFERRED_MAX: usize = 10_000;
 /// Failures to fetch books are summarised in one event for this time.
 const REPORT_INTERVAL_MS: u64 = 30_000;
-const REFRESH_MS_MAX: u64 = 5_000;
-/// A failed refresh is repeated after this time at the latest.
-const REFRESH_RETRY_MS: u64 = 300_000;
-/// The refresh after a gap waits this long for the subscriptions to be aligned, and follows no other refresh sooner.
-const REFRESH_PAUSE_MS: u64 = 10_000;
-const REFRESH_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// The snapshots of a connection are taken as complete when none has arrived for this long.
-const COMPLETE_AFTER_MS: u64 = 200;
 
 /// What arrives for a stream from its connections and from the relay.
 #[derive(Debug)]
@@ -53,34 +46,19 @@ pub(super) struct Holds {
     pub(super) books: Option<Box<Books>>,
     /// Set while the books follow the other subscription, to the sequence of the last record from before that.
     follows_other_after: Option<u64>,
-    refresh: Option<Box<Refresh>>,
+    refresher: Option<Box<Refresher>>,
     /// Each event with the first hold that it does not wait for.
     deferred: VecDeque<(u64, Traffic)>,
-    /// When the last refresh ended, or the stream became eligible for one, and whether it failed.
-    refreshed: Option<(u64, bool)>,
-    /// The Unix time at which the last gap ends, until a refresh has followed it.
-    gap_end_ms: Option<u64>,
     /// The first failure of a book that has not been reported, and the number of them.
     unreported: Option<(String, u64)>,
     report_at_ms: u64,
 }
 
-/// A further connection that delivers fresh snapshots.
-#[derive(Debug, Default)]
-struct Refresh {
-    began_ms: u64,
-    /// When it was subscribed or last delivered a snapshot.
-    last_snapshot_ms: Option<u64>,
-    further: Vec<Frame>,
-    own: Vec<Frame>,
-    bytes: usize,
-}
-
 impl Holds {
     /// Returns the number of the oldest hold and that of the next, which are equal if there is none.
     fn numbers(&self) -> (u64, u64) {
-        match (&self.books, &self.refresh) {
-            (_, Some(_)) => (0, u64::MAX),
+        match (&self.books, &self.refresher) {
+            (_, Some(refresher)) => refresher.hold_numbers(),
             (Some(books), None) => (books.oldest_hold(), books.next_hold()),
             (None, None) => (u64::MAX, u64::MAX),
         }
@@ -89,18 +67,31 @@ impl Holds {
     /// Makes the books or snapshots due that a gap has made invalid.
     pub(super) fn gap_found(&mut self, gap: &GapRecord) {
         self.books.iter_mut().for_each(|books| books.gap_found(gap));
-        self.gap_end_ms = self.gap_end_ms.max(SymbolGaps::WithNumbers.contains(gap.cause).then_some(gap.to_ms));
+        if let Some(refresher) = self.refresher.as_mut().filter(|_| SymbolGaps::WithNumbers.contains(gap.cause)) {
+            refresher.gap_found(gap.to_ms);
+        }
     }
 
     /// Makes all books or snapshots due, because a consumer discards them at every entry of `tf.gap`, even a repeated one.
     pub(super) fn refresh_all(&mut self, gap_end_ms: u64) {
         self.books.iter_mut().for_each(|books| books.refresh_all());
-        self.gap_end_ms = self.gap_end_ms.max(Some(gap_end_ms));
+        self.refresher.iter_mut().for_each(|refresher| refresher.gap_found(gap_end_ms));
     }
 
     /// Returns since when traffic has been held back.
     pub(super) fn since_ms(&self) -> Option<u64> {
-        self.refresh.as_ref().map(|refresh| refresh.began_ms).or_else(|| self.books.as_ref()?.held_since_ms())
+        self.refresher.as_ref().and_then(|it| it.held_since_ms()).or_else(|| self.books.as_ref()?.held_since_ms())
+    }
+
+    /// Notes that the own connection has opened or closed, while nothing is held.
+    pub(super) fn connection_changed(&mut self) {
+        self.books.iter_mut().for_each(|books| books.connection_changed());
+        self.refresher.iter_mut().for_each(|refresher| refresher.connection_changed());
+    }
+
+    pub(super) fn status(&self, now: Now) -> BookStatus {
+        let fetched = self.books.as_ref().map(|books| books.status());
+        fetched.or_else(|| Some(self.refresher.as_ref()?.status(now.ms()))).unwrap_or_default()
     }
 
     /// Drops the messages of a relay session that the writer has ended.
@@ -131,26 +122,32 @@ impl BookSink for Sink<'_> {
 
 impl WriterStream {
     #[inline]
-    pub(crate) fn receive(&mut self, traffic: Traffic, now: Now) {
+    pub(crate) fn receive(&mut self, mut traffic: Traffic, now: Now) {
         if let Traffic::Fed(ConnectionSlot::Primary, event) = &traffic
             && !matches!(event, SubscriptionEvent::Marked { subscription, .. } if self.numbering.socket() != Some(*subscription))
         {
             self.inbox.consumed();
         }
-        if self.holds.books.is_none() && self.holds.refresh.is_none() {
+        if self.holds.books.is_none() && self.holds.refresher.is_none() {
             return self.deliver(traffic, now);
+        }
+        if let (Traffic::Fed(ConnectionSlot::Primary, event), Some(refresher)) =
+            (&mut traffic, &mut self.holds.refresher)
+        {
+            refresher.own_event(event, now.ms());
         }
         if self.holds.follows_other_after.is_some() && self.interrupts_other_side(&traffic) {
             self.release_holds(now);
         }
         let is_owner = matches!(self.phase, StreamPhase::Owner(_));
         match (traffic, &mut self.holds.books) {
-            (Traffic::Fed(ConnectionSlot::Snapshots, event), _) => self.refresh_event(event, now),
-            (Traffic::Fed(ConnectionSlot::Primary, SubscriptionEvent::Frames { subscription, mut frames }), books) => {
-                if let Some(refresh) = &mut self.holds.refresh {
-                    refresh.bytes += frames.iter().map(Frame::bytes).sum::<usize>();
-                    return refresh.own.append(&mut frames);
+            (Traffic::Fed(ConnectionSlot::Snapshots, event), _) => {
+                if let Some(refresher) = &mut self.holds.refresher {
+                    refresher.further_event(event, now.ms());
                 }
+                self.request_snapshots(now);
+            }
+            (Traffic::Fed(ConnectionSlot::Primary, SubscriptionEvent::Frames { subscription, mut frames }), books) => {
                 match books {
                     Some(books) if is_owner => frames = books.take(frames, now.ms()),
                     Some(books) => books.observe(&frames, now.ms()),
@@ -176,7 +173,7 @@ impl WriterStream {
             ) => self.deliver(traffic, now),
             (traffic @ Traffic::Fed(ConnectionSlot::Primary, _), _) => {
                 self.release_holds(now);
-                self.holds.books.iter_mut().for_each(|books| books.connection_changed());
+                self.holds.connection_changed();
                 self.deliver(traffic, now);
             }
             (traffic, _) => self.holds.deferred.push_back((self.holds.numbers().1, traffic)),
@@ -219,7 +216,7 @@ impl WriterStream {
 
     /// Ends all holds and passes their traffic on, before the stream's state changes. Their snapshots are still due.
     pub(crate) fn release_holds(&mut self, now: Now) {
-        self.end_refresh(Ok(Vec::new()), now);
+        self.with_refresher(now, |refresher, sink| refresher.release(sink, now.ms()));
         if let Some(mut books) = self.holds.books.take() {
             books.release(&mut Sink(self, now), now.ms());
             if self.holds.follows_other_after.take().is_some() {
@@ -236,6 +233,12 @@ impl WriterStream {
             let mut books = self.holds.books.take().unwrap_or_else(|| Box::new(Books::new(rules.clone())));
             books.configure(rules, &self.settings.symbols);
             books
+        });
+        self.holds.refresher = self.settings.refresh.clone().map(|rules| {
+            let new = || Box::new(Refresher::new(rules.clone(), self.settings.identity.clone()));
+            let mut refresher = self.holds.refresher.take().unwrap_or_else(new);
+            refresher.configure(rules, self.settings.symbol.clone(), &self.settings.symbols);
+            refresher
         });
     }
 
@@ -295,9 +298,8 @@ impl WriterStream {
 
     /// Requests the books that are due, and reports failures. Returns whether a book waits for the answer to a ping.
     pub(super) fn tick_holds(&mut self, now: Now) -> bool {
-        self.tick_refresh(now);
         if self.holds.books.is_none() {
-            return false;
+            return self.tick_refresh(now);
         }
         self.choose_side(now);
         self.request_books(now);
@@ -322,85 +324,45 @@ impl WriterStream {
     }
 
     pub(crate) fn is_refreshing(&self) -> bool {
-        self.holds.refresh.is_some()
+        self.holds.refresher.as_ref().is_some_and(|refresher| refresher.is_running())
     }
 
     pub(crate) fn is_refresh_due(&mut self, now: Now) -> bool {
-        let Some(rules) = self.settings.refresh.as_ref().filter(|_| !self.is_refreshing()) else { return false };
-        let (at_ms, has_failed) = *self.holds.refreshed.get_or_insert((now.ms(), false));
-        let follows_gap = self.holds.gap_end_ms.is_some_and(|end_ms| now.wall_ms() > end_ms + REFRESH_PAUSE_MS);
-        let sooner_ms = follows_gap.then_some(REFRESH_PAUSE_MS).or(has_failed.then_some(REFRESH_RETRY_MS));
-        now.ms() >= at_ms + rules.interval_ms.min(sooner_ms.unwrap_or(u64::MAX)) && self.is_leading()
+        let is_owner = self.as_owner().is_some();
+        self.holds.refresher.as_mut().is_some_and(|refresher| refresher.review(is_owner, now)) && self.is_leading()
     }
 
     pub(crate) fn begin_refresh(&mut self, now: Now) {
-        self.holds.refresh = Some(Box::new(Refresh { began_ms: now.ms(), ..Refresh::default() }));
+        self.holds.refresher.iter_mut().for_each(|refresher| refresher.begin(now.ms()));
         self.outputs.push(WriterOutput::Connect { stream: self.id(), slot: ConnectionSlot::Snapshots });
     }
 
-    fn refresh_event(&mut self, event: SubscriptionEvent, now: Now) {
-        let Some((refresh, rules)) = self.holds.refresh.as_mut().zip(self.settings.refresh.as_ref()) else { return };
-        match event {
-            SubscriptionEvent::Frames { frames, .. } => {
-                if frames.iter().any(|frame| rules.is_snapshot.read(&frame.payload)) {
-                    refresh.last_snapshot_ms = Some(now.ms());
-                }
-                refresh.bytes += frames.iter().map(Frame::bytes).sum::<usize>();
-                refresh.further.extend(frames);
-            }
-            SubscriptionEvent::Opened { .. } => refresh.last_snapshot_ms = Some(now.ms()),
-            SubscriptionEvent::Closed { reason, .. }
-            | SubscriptionEvent::ConnectFailed { reason, .. }
-            | SubscriptionEvent::GaveUp { reason } => self.end_refresh(Err(reason), now),
-            SubscriptionEvent::Marked { .. } | SubscriptionEvent::Refused { .. } | SubscriptionEvent::Thawed { .. } => {
-            }
+    fn request_snapshots(&mut self, now: Now) {
+        if let Some(symbols) = self.holds.refresher.as_mut().and_then(|refresher| refresher.next_request(now.ms())) {
+            self.outputs.push(WriterOutput::RequestSnapshots { stream: self.id(), symbols });
         }
     }
 
-    /// Ends the refresh if its snapshots have a place, or its time is up.
-    fn tick_refresh(&mut self, now: Now) {
-        let Some((refresh, rules)) = self.holds.refresh.as_ref().zip(self.settings.refresh.as_ref()) else { return };
-        let is_overdue = now.ms() >= refresh.began_ms + REFRESH_MS_MAX || refresh.bytes >= REFRESH_BYTES_MAX;
-        let placed = match refresh.last_snapshot_ms {
-            Some(at_ms) if is_overdue || now.ms() >= at_ms + COMPLETE_AFTER_MS => places(
-                &refresh.further,
-                &refresh.own,
-                &rules.is_snapshot,
-                &self.settings.identity,
-                self.settings.symbol.as_ref(),
-            )
-            .map_err(|why| why.to_string()),
-            _ => Err(format!("the connection was not subscribed within {} s", REFRESH_MS_MAX / 1_000)),
-        };
-        if placed.is_ok() || is_overdue {
-            self.end_refresh(placed, now);
+    /// Runs an action that may end holds, and closes the further connection if the action returns true.
+    fn with_refresher(&mut self, now: Now, action: impl FnOnce(&mut Refresher, &mut Sink<'_>) -> bool) {
+        let Some(mut refresher) = self.holds.refresher.take() else { return };
+        if action(&mut refresher, &mut Sink(self, now)) {
+            self.outputs.push(WriterOutput::Disconnect { stream: self.id(), slot: ConnectionSlot::Snapshots });
         }
+        if let Some(why) = refresher.take_failure() {
+            self.reporter.snapshot_failed(format!("a fresh snapshot was not written: {why}"), now);
+        }
+        self.holds.refresher = Some(refresher);
     }
 
-    /// Passes on the held frames, with each snapshot before the frame at its position.
-    fn end_refresh(&mut self, placed: Result<Vec<(usize, Frame)>, String>, now: Now) {
-        let Some(refresh) = self.holds.refresh.take() else { return };
-        self.outputs.push(WriterOutput::Disconnect { stream: self.id(), slot: ConnectionSlot::Snapshots });
-        let is_cancelled = placed.as_ref().is_ok_and(Vec::is_empty);
-        let mut failure = placed.as_ref().err().cloned();
-        let mut own = refresh.own.into_iter();
-        let mut passed = 0;
-        for (position, snapshot) in placed.unwrap_or_default() {
-            self.take_own_frames(own.by_ref().take(position - passed).collect(), now);
-            passed = position;
-            if !self.insert(snapshot) {
-                failure = Some("the subscriptions were being aligned".to_owned());
-            }
-        }
-        self.take_own_frames(own.collect(), now);
+    /// Writes the fresh snapshots whose places are known. Returns whether a snapshot waits for the own connection's ping.
+    fn tick_refresh(&mut self, now: Now) -> bool {
+        self.with_refresher(now, |refresher, sink| refresher.advance(sink, now.ms()));
         self.deliver_deferred(now);
-        if !is_cancelled {
-            self.holds.gap_end_ms.take_if(|end_ms| *end_ms < now.wall_ms_at(refresh.began_ms));
-            let had_failed =
-                self.holds.refreshed.replace((now.ms(), failure.is_some())).is_some_and(|(_, failed)| failed);
-            if let Some(why) = failure.filter(|_| !had_failed) {
-                self.reporter.snapshot_failed(format!("a fresh snapshot was not written: {why}"), now);
-            }
-        }
+        self.request_snapshots(now);
+        let (own, further) = self.holds.refresher.as_ref().map(|it| it.wanted_pings(now.ms())).unwrap_or_default();
+        let stream = self.id();
+        self.outputs.extend(further.map(|subscription| WriterOutput::Ping { stream, subscription }));
+        own
     }
 }

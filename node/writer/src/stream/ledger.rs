@@ -41,7 +41,7 @@ impl WriterStream {
         self.note_list(&self.list.clone(), self.marks.subscribed.map(|(at_ms, _)| at_ms), now);
         match &mut self.phase {
             StreamPhase::Owner(owner) => owner.own_mark(mark, now.ms()),
-            StreamPhase::Standby(standby) => standby.offer_marks(self.marks),
+            StreamPhase::Standby(standby) => standby.offer_marks(self.marks, &self.marked_list),
             StreamPhase::Initialising(_) | StreamPhase::Fenced => {}
         }
     }
@@ -89,7 +89,6 @@ impl WriterStream {
                 let refused = self.refusals.since(u64::MAX - 1).cloned().collect();
                 Some(messages::encode(&StandbyMarks {
                     refused,
-                    list: marks.subscribed_ago_ms.and_then(|_| standby.tell_list(&self.list)),
                     freezes_ago: self.refusals.freezes.iter().map(|it| it.counted_back_from(now.ms())).collect(),
                     accepted_ago_ms: self.refusals.accepted_ago_ms(now.ms()),
                     ..marks

@@ -69,7 +69,7 @@ impl WriterStream {
             }
             StreamPhase::Standby(standby) => {
                 actions.probe_kafka = standby.tick(read_through_ms, now.ms());
-                standby.offer_marks(self.marks);
+                standby.offer_marks(self.marks, &self.marked_list);
                 standby.release_mark(self.marks.proven_ms());
                 standby.is_subscribing = self.has_marks && !self.marks.has_all_channels();
                 away_until_ms = standby.suspended_until_ms(now.ms());

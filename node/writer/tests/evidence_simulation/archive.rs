@@ -7,7 +7,7 @@ use twinfeed_writer::fill::{
 };
 
 use crate::{
-    plan::{Plan, pick},
+    plan::{Plan, Token, pick},
     prng::Prng,
     venue::{Message, Venue, symbol_named},
 };
@@ -115,7 +115,7 @@ impl Archive {
         let delay_ms = plan.delay_ms.max(if let Whim::Late(by_ms) = whim { by_ms } else { 0 });
         let mut all = select(request, (from, to), now_ms - delay_ms, plan, venue);
         all.retain(|index| !self.withheld.contains(&(venue.messages[*index].symbol, venue.messages[*index].number)));
-        let (mut items, mut next) = page_of(all, page, plan);
+        let (mut items, mut next) = page_of(all, page, plan, venue);
         match whim {
             Whim::Empty => (items, next) = (Vec::new(), None),
             Whim::CutAtStart => drop(items.drain(..prng.below(items.len() + 1))),
@@ -184,18 +184,26 @@ fn select(request: &ArchiveRequest, (from, to): (u64, u64), until_ms: u64, plan:
     all
 }
 
-/// Returns the items of one page, and the token of the next. A token names the first item of its page.
-fn page_of(mut all: Vec<usize>, page: Option<u64>, plan: &Plan) -> (Vec<usize>, Option<String>) {
+/// Returns the items of one page, and the token of the next.
+fn page_of(mut all: Vec<usize>, page: Option<u64>, plan: &Plan, venue: &Venue) -> (Vec<usize>, Option<String>) {
     let limit = plan.access.limit;
-    let page = page.map(|page| page as usize);
+    let place = |index: &usize| match plan.token {
+        Token::Item { .. } => *index as u64,
+        Token::Time => venue.messages[*index].sent_ms,
+    };
     match (plan.access.paging, page) {
         (PageOrder::Token, Some(first)) => {
-            all.retain(|it| if plan.is_newest_first { *it <= first } else { *it >= first })
+            all.retain(|it| if plan.is_newest_first { place(it) <= first } else { place(it) >= first })
         }
-        (PageOrder::Numbered, Some(number)) => drop(all.drain(..all.len().min((number - 1) * limit))),
+        (PageOrder::Numbered, Some(number)) => drop(all.drain(..all.len().min((number as usize - 1) * limit))),
         _ => {}
     }
-    let next = all.get(limit).filter(|_| plan.access.paging == PageOrder::Token).map(usize::to_string);
+    let next = match plan.token {
+        _ if plan.access.paging != PageOrder::Token => None,
+        Token::Item { overlap } => all.get(limit).and_then(|_| all.get(limit - overlap)),
+        Token::Time => all.iter().take(limit).next_back(),
+    };
+    let next = next.map(|index| place(index).to_string());
     all.truncate(limit);
     (all, next)
 }

@@ -336,7 +336,7 @@ impl Cluster {
             let offset = self.kafka.record(entries);
             self.judge_history(false);
             let time = KafkaTime { unix_ms: START_MS + self.now_ms, sent_us, answered_us: self.now(node).us };
-            Ok(Receipt { offset, time: Some(time) })
+            Ok(Receipt { offset, time: Some(time), too_few_replicas: None })
         };
         self.give(node, WriterInput::Recorded { stream: STREAM, epoch, result });
     }

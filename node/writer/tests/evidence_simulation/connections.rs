@@ -80,7 +80,7 @@ impl Cluster {
 
     /// Sends a message, or several trades with one timestamp.
     pub(crate) fn publish(&mut self, symbol: usize, is_trade: bool) {
-        let count = if is_trade && self.prng.chance(0.1) { 2 + self.prng.below(3) } else { 1 };
+        let count = if is_trade && self.prng.chance(0.1) { 2 + self.prng.below(self.plan.run_max - 1) } else { 1 };
         for _ in 0..count {
             let message = self.venue.publish(symbol, is_trade, START_MS + self.now_ms);
             for node in (0..2).filter(|_| !message.is_omitted) {

@@ -123,6 +123,28 @@ fn the_messages_that_a_full_buffer_has_dropped_are_filled_although_the_merge_kno
 }
 
 #[test]
+fn a_fill_reads_each_record_at_most_once_however_many_rounds_its_symbols_need() {
+    for (addressing, symbols) in
+        [2, 20].into_iter().flat_map(|it| [(Addressing::Period, it), (Addressing::Numbers, it)])
+    {
+        let mut plan = cluster(addressing).plan;
+        // A quiet symbol shows the hole in its numbers long after the outage.
+        let intervals_ms = [2_000, 25_000].into_iter().cycle().take(symbols);
+        plan.symbols =
+            intervals_ms.map(|interval_ms| SymbolPlan { interval_ms, listed_ms: 0, old_trades: 0 }).collect();
+        (plan.access.is_per_symbol, plan.requests_per_minute) = (addressing == Addressing::Period, 6);
+        let mut cluster = Cluster::with_plan(plan, Prng::new(1));
+        cluster.start_all();
+        cluster.run_ms(90_000);
+        cluster.outage(20_000);
+        cluster.run_ms(600_000);
+        assert_eq!((cluster.oracle.violations.first(), cluster.unsettled(120_000)), (None, None));
+        let most_reads = cluster.kafka.records.iter().map(|it| it.reads.get()).max();
+        assert_eq!(most_reads, Some(1), "{addressing:?}, {symbols} symbols");
+    }
+}
+
+#[test]
 fn a_gap_that_a_former_owner_records_late_is_filled_too() {
     let mut cluster = cluster(Addressing::Period);
     cluster.start_all();

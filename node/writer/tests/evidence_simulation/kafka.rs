@@ -22,6 +22,8 @@ pub(crate) struct Stored {
     offset: i64,
     complete_through_ms: u64,
     gaps: Vec<ReportedGap>,
+    /// How often a fill has read it.
+    pub(crate) reads: std::cell::Cell<u32>,
 }
 
 impl Stored {
@@ -57,6 +59,7 @@ impl Kafka {
         for record in batch.records.iter() {
             let partition = member(&record.payload, "s").and_then(symbol_named).unwrap_or(0) % self.ends.len();
             self.records.push(Stored {
+                reads: 0.into(),
                 record: record.clone(),
                 partition,
                 offset: self.ends[partition],
@@ -118,7 +121,11 @@ impl Kafka {
             if *start > 0 {
                 retained.since_ms = retained.since_ms.max(records.first().map_or(now_ms, |it| it.received_ms()));
             }
-            for stored in records.iter().filter(|it| it.offset >= first) {
+            let end =
+                scan.ends.get(TOPIC).and_then(|it| it.get(&(partition as i32))).map_or(self.ends[partition], |it| *it);
+            scan.starts.entry(TOPIC.to_owned()).or_default().insert(partition as i32, first.min(end));
+            for stored in records.iter().filter(|it| (first..end).contains(&it.offset)) {
+                stored.reads.update(|reads| reads + 1);
                 let record = &stored.record;
                 scan.note(&TopicRecord {
                     order: (record.epoch, record.sequence),

@@ -91,6 +91,11 @@ fn every_gap_is_filled_once_the_archive_behaves() {
 }
 
 #[test]
+fn overlapping_pages_and_long_runs_of_one_time_keep_no_gap_open() {
+    run(Mode::Overlapping, "overlapping");
+}
+
+#[test]
 fn old_trades_in_a_greeting_keep_no_gap_open() {
     run(Mode::Greeting, "old_trades");
 }

@@ -19,6 +19,7 @@ use crate::{
 
 /// The venue has traded for this long when the stream is created.
 pub(crate) const CREATED_MS: u64 = 20_000;
+const DRAWN_SYMBOLS_MAX: usize = 4;
 /// The longest pause between two attempts of a fill is ten minutes, and a fill may need several.
 const SETTLING_MS_MAX: u64 = 45 * 60_000;
 
@@ -33,11 +34,22 @@ pub(crate) enum Mode {
     WrongClocks,
     /// The archive always behaves, and the server greets with old trades.
     Greeting,
+    /// As `Recovering`, with pages that overlap and long runs of trades with one time.
+    Overlapping,
+}
+
+/// What a page's token names.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Token {
+    /// The item that is this many before the first item of the next page.
+    Item { overlap: usize },
+    /// The time of the page's last item. The last page has a token too.
+    Time,
 }
 
 impl Mode {
     pub(crate) fn fills_all(self) -> bool {
-        matches!(self, Self::Recovering | Self::Greeting)
+        matches!(self, Self::Recovering | Self::Greeting | Self::Overlapping)
     }
 
     pub(crate) fn sets_clocks(self) -> bool {
@@ -87,6 +99,10 @@ pub(crate) struct Plan {
     pub(crate) period_ms_max: Option<u64>,
     /// A new connection gets this many of each symbol's last trades, however old they are.
     pub(crate) greeted_trades: usize,
+    pub(crate) token: Token,
+    /// The most trades of a symbol that have one time, at least 2.
+    pub(crate) run_max: usize,
+    pub(crate) requests_per_minute: u64,
 }
 
 pub(crate) fn pick<T: Copy>(prng: &mut Prng, values: &[T]) -> T {
@@ -113,7 +129,7 @@ impl Plan {
         let plan = Self {
             mode,
             access: Access { addressing, paging, is_per_symbol, limit },
-            symbols: (0..=prng.below(NAMES.len())).map(|index| symbol(index, prng)).collect(),
+            symbols: (0..=prng.below(DRAWN_SYMBOLS_MAX)).map(|index| symbol(index, prng)).collect(),
             feeds: pick(prng, &[1, 2, 2, 2]),
             buffer_bytes_max: 1 << 28,
             partitions: pick(prng, &[1, 1, 3]),
@@ -128,7 +144,18 @@ impl Plan {
             blocks_max: pick(prng, &[10, u64::MAX]),
             period_ms_max: (addressing == Period && prng.chance(0.15)).then_some(30_000),
             greeted_trades: 0,
+            token: Token::Item { overlap: 0 },
+            run_max: 4,
+            requests_per_minute: 300,
         };
+        if mode == Mode::Overlapping {
+            let limit = pick(prng, &[25, 100]);
+            let paging = pick(prng, &[PageOrder::Token, PageOrder::Token, PageOrder::Token, PageOrder::LastItem]);
+            let access = Access { addressing: Period, paging, is_per_symbol: true, limit };
+            let token = if prng.chance(0.5) { Token::Time } else { Token::Item { overlap: prng.below(limit - 4) } };
+            // A run that fills a page cannot be passed by its time.
+            return Self { access, token, run_max: limit / 2 + 5, ..plan };
+        }
         if mode != Mode::Greeting {
             return plan;
         }
@@ -191,9 +218,10 @@ impl Plan {
             has_end: true,
             is_per_symbol,
             paging,
-            requests_per_minute: 300,
+            requests_per_minute: self.requests_per_minute,
             margin_ms: 2_000,
             period_ms_max: self.period_ms_max,
+            page_size: if self.mode == Mode::Overlapping { self.access.limit } else { 0 },
             age_ms_max: 24 * 60 * 60_000,
             is_archived: self.names_archived.then(|| Reader::new(|message| member(message, "n").is_some())),
             time: Some(Reader::new(|message| number(message, "time"))),
@@ -217,7 +245,7 @@ impl Cluster {
             match self.plan.mode {
                 Mode::LosingEvidence => self.lose_evidence(),
                 Mode::WrongClocks => self.set_clock(),
-                Mode::Misbehaving | Mode::Recovering | Mode::Greeting => {}
+                Mode::Misbehaving | Mode::Recovering | Mode::Greeting | Mode::Overlapping => {}
             }
             self.fault();
             let pause_ms = pick(&mut self.prng, &[500, 6_000, 9_000, 15_000, 40_000]);

@@ -6,7 +6,10 @@ use bytes::Bytes;
 
 use crate::{cluster::START_MS, plan::Plan};
 
-pub(crate) const NAMES: [&str; 4] = ["AAA", "BBB", "CCC", "DDD"];
+pub(crate) const NAMES: [&str; 20] = [
+    "AAA", "BBB", "CCC", "DDD", "EEE", "FFF", "GGG", "HHH", "III", "JJJ", "KKK", "LLL", "MMM", "NNN", "OOO", "PPP",
+    "QQQ", "RRR", "SSS", "TTT",
+];
 const BLOCK_MS: u64 = 2_000;
 const DAY_MS: u64 = 24 * 60 * 60_000;
 

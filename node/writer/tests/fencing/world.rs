@@ -197,7 +197,8 @@ impl World {
         if is_answered {
             let answered_us = self.net.now_us + 1_000;
             let time = Some(KafkaTime { unix_ms: unix_ms(self.net.now_us), sent_us, answered_us });
-            let recorded = WriterInput::Recorded { stream, epoch, result: Ok(Receipt { offset, time }) };
+            let recorded =
+                WriterInput::Recorded { stream, epoch, result: Ok(Receipt { offset, time, too_few_replicas: None }) };
             self.net.at(answered_us, Event::To(by, Input::Result(Box::new(recorded))));
         }
     }

@@ -273,6 +273,7 @@ impl Writer {
             // No simulated stream has books or an archive; `evidence_simulation` covers those.
             WriterOutput::AwaitBookTurn { .. }
             | WriterOutput::FetchBook { .. }
+            | WriterOutput::RequestSnapshots { .. }
             | WriterOutput::AskArchive { .. }
             | WriterOutput::Scan { .. }
             | WriterOutput::FillEnded { .. } => {}

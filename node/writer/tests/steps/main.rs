@@ -8,6 +8,7 @@ mod deprecated;
 mod differing_subscriptions;
 mod first_start;
 mod limits;
+mod lists;
 mod local_secondary;
 mod membership;
 mod node;

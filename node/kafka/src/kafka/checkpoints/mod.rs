@@ -6,6 +6,7 @@
 mod examination;
 mod queries;
 mod reading;
+mod replicas;
 mod store;
 mod topic;
 mod writing;
@@ -13,6 +14,7 @@ mod writing;
 pub use crate::coverage::{Coverage, CoverageRow, UnknownReason};
 pub use examination::{catalog, examine};
 pub use queries::{CoverageRequest, coverage, last_checkpoint, recall, scan};
-pub use store::{read, record};
+pub use replicas::ReplicaShortage;
+pub use store::{read, record, record_beside};
 pub use topic::{market_id, parse_key, topic_name};
 pub use writing::Written;

@@ -129,7 +129,12 @@ pub async fn scan(
     read_for_owner(options, &location, scan.from_ms, move |reader| {
         let offsets = scan.offsets.clone();
         let start = ScanStart { from_ms: scan.from_ms, look_back: scan.look_back, offsets: offsets.as_ref() };
-        reader.scan(&reader.settled_extents()?, start, &mut |record, _| {
+        let mut extents = reader.settled_extents()?;
+        for extent in &mut extents {
+            let Range { start, end } = extent.offsets;
+            extent.offsets.end = extent.offset_in(&scan.ends).map_or(end, |known| known.clamp(start, end));
+        }
+        scan.starts = reader.scan(&extents, start, &mut |record, _| {
             scan.note(record);
             ControlFlow::Continue(())
         })?;

@@ -95,10 +95,20 @@ pub fn record(
     stream: u64,
     entries: Vec<HistoryEntry>,
 ) -> impl Future<Output = Result<Written, String>> + Send + 'static + use<> {
+    record_beside(options, None, stream, entries)
+}
+
+/// Like [`record`], and compares the replicas with those of the stream's topic.
+pub fn record_beside(
+    options: &Options,
+    data_topic: Option<String>,
+    stream: u64,
+    entries: Vec<HistoryEntry>,
+) -> impl Future<Output = Result<Written, String>> + Send + 'static + use<> {
     let (reply, answer) = oneshot::channel();
     let store = Store::of(options);
     let writes = store.writes.get_or_init(|| start("kafka-record", writing::run));
-    drop(writes.send(WriteRequest { options: options.clone(), stream, entries, reply }));
+    drop(writes.send(WriteRequest { options: options.clone(), stream, data_topic, entries, reply }));
     async move { answer.await.unwrap_or_else(|_| Err(no_thread())).map_err(sentence) }
 }
 

@@ -7,6 +7,7 @@ use std::{
 
 use twinfeed_model::ids::ClusterId;
 
+use super::replicas::Replicas;
 use crate::kafka::{
     blocking::time_left,
     error::{Error, rejected},
@@ -68,15 +69,26 @@ pub(super) fn find(options: &Options, topic: &str, deadline: Instant) -> Result<
 }
 
 /// Returns the number of partitions, and creates the topic first if it does not exist.
-pub(super) fn find_or_create(options: &Options, topic: &str, deadline: Instant) -> Result<usize, Error> {
+pub(super) fn find_or_create(
+    options: &Options,
+    topic: &str,
+    replicas: Replicas,
+    deadline: Instant,
+) -> Result<usize, Error> {
     if let Some(partitions) = find(options, topic, deadline)? {
         return Ok(partitions);
     }
-    let creation = TopicCreation { create: true, partitions: PARTITIONS as i32, ..TopicCreation::NEVER };
-    create_compacted(topic, creation, &SETTINGS, |creation| {
-        let refusals = options.lookup()?.create_topics(&[(topic, &creation)].into(), deadline)?;
-        refusals.into_iter().try_for_each(|(_, error)| Err(error))
-    })?;
+    let create = |replication_factor| {
+        let creation =
+            TopicCreation { create: true, partitions: PARTITIONS as i32, replication_factor, ..TopicCreation::NEVER };
+        create_compacted(topic, creation, &SETTINGS, |creation| {
+            let refusals = options.lookup()?.create_topics(&[(topic, &creation)].into(), deadline)?;
+            refusals.into_iter().try_for_each(|(_, error)| Err(error))
+        })
+    };
+    if !replicas.factors_to_try().any(|factor| create(factor).is_ok()) {
+        create(TopicCreation::NEVER.replication_factor)?;
+    }
     while !time_left(deadline).is_zero() {
         if let Some(partitions) = find(options, topic, deadline)? {
             return Ok(partitions);

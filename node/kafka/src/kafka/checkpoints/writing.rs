@@ -16,6 +16,7 @@ use rdkafka::{
 use tokio::sync::oneshot;
 use twinfeed_writer::{Backoff, history::HistoryEntry};
 
+use super::replicas::{ReplicaCounts, ReplicaShortage};
 use super::topic::{self, RECORD_BYTES_MAX, topic_name};
 use crate::kafka::{
     blocking::{spawn, time_left},
@@ -44,11 +45,14 @@ pub struct Written {
     /// Kafka's time in Unix milliseconds, and two moments between which its clock showed that. It is `None` if the topic
     /// keeps the producer's timestamps.
     pub time: Option<(u64, Instant, Instant)>,
+    pub shortage: Option<ReplicaShortage>,
 }
 
 pub(super) struct WriteRequest {
     pub(super) options: Options,
     pub(super) stream: u64,
+    /// The topic of the stream's records.
+    pub(super) data_topic: Option<String>,
     pub(super) entries: Vec<HistoryEntry>,
     pub(super) reply: oneshot::Sender<Result<Written, Error>>,
 }
@@ -66,6 +70,7 @@ pub(super) fn run(inbox: &Receiver<WriteRequest>) {
     let mut writer: Option<TopicWriter> = None;
     let mut refused: Option<(Error, Instant)> = None;
     let mut pause = REFUSAL_PAUSE.first();
+    let mut replicas = ReplicaCounts::default();
     loop {
         let requests: Vec<WriteRequest> = match inbox.recv_timeout(IDLE_MAX) {
             Ok(first) => [first].into_iter().chain(inbox.try_iter()).collect(),
@@ -77,9 +82,9 @@ pub(super) fn run(inbox: &Receiver<WriteRequest>) {
         };
         let results = match &refused {
             Some((error, until)) if Instant::now() < *until => Err(error.clone()),
-            _ => match write(&mut writer, &requests) {
+            _ => match write(&mut writer, &mut replicas, &requests) {
                 // The second attempt creates a topic that has been deleted.
-                Err(Error::TopicMissing { .. }) => write(&mut writer, &requests),
+                Err(Error::TopicMissing { .. }) => write(&mut writer, &mut replicas, &requests),
                 results => results,
             }
             .inspect(|_| pause = REFUSAL_PAUSE.first())
@@ -95,9 +100,15 @@ pub(super) fn run(inbox: &Receiver<WriteRequest>) {
 }
 
 /// Returns a result for each request. If the producer may be at fault, it is closed.
-fn write(kept: &mut Option<TopicWriter>, requests: &[WriteRequest]) -> Result<Vec<Result<Written, Error>>, Error> {
+fn write(
+    kept: &mut Option<TopicWriter>,
+    replicas: &mut ReplicaCounts,
+    requests: &[WriteRequest],
+) -> Result<Vec<Result<Written, Error>>, Error> {
     let options = &requests[0].options;
-    let mut writer = kept.take().map_or_else(|| TopicWriter::open(options), Ok)?;
+    let own = topic_name(&options.cluster);
+    replicas.refresh(options, &own, requests.iter().filter_map(|request| request.data_topic.as_deref()));
+    let mut writer = kept.take().map_or_else(|| TopicWriter::open(options, replicas), Ok)?;
     if writer.found_at.elapsed() > PARTITIONS_TTL {
         let found = topic::find(options, &writer.topic, Instant::now() + STEP_MAX)?;
         writer.partitions = found.ok_or_else(|| unknown_partition(&writer.topic))?;
@@ -105,8 +116,11 @@ fn write(kept: &mut Option<TopicWriter>, requests: &[WriteRequest]) -> Result<Ve
     }
     let results = writer.write(requests);
     let is_sound = results.iter().all(|result| result.is_ok() || result.is_err_and(is_too_large));
-    let results: Vec<_> =
-        results.into_iter().map(|result| result.map_err(|code| writer.error(options, code))).collect();
+    let described = |(result, request): (Result<Written, Code>, &WriteRequest)| {
+        let shortage = request.data_topic.as_ref().and_then(|data| replicas.shortage(&own, data));
+        result.map(|written| Written { shortage, ..written }).map_err(|code| writer.error(options, code))
+    };
+    let results: Vec<_> = results.into_iter().zip(requests).map(described).collect();
     if is_sound {
         *kept = Some(writer);
     } else if let Some(Err(error)) = results.first().filter(|_| results.iter().all(Result::is_err)) {
@@ -118,10 +132,10 @@ fn write(kept: &mut Option<TopicWriter>, requests: &[WriteRequest]) -> Result<Ve
 }
 
 impl TopicWriter {
-    fn open(options: &Options) -> Result<Self, Error> {
+    fn open(options: &Options, replicas: &ReplicaCounts) -> Result<Self, Error> {
         options.check()?;
         let topic = topic_name(&options.cluster);
-        let partitions = topic::find_or_create(options, &topic, Instant::now() + STEP_MAX)?;
+        let partitions = topic::find_or_create(options, &topic, replicas.for_creation(), Instant::now() + STEP_MAX)?;
         let mut config = options.connection().config(|key| !ALLOWED_FOR_PRODUCERS.contains(&key));
         config
             .set("enable.idempotence", "true")
@@ -170,7 +184,7 @@ impl TopicWriter {
             match failed.map(|failed| failed.code).or(refusal) {
                 Some(code) => Err(code),
                 None if *undelivered > 0 => Err(Code::MessageTimedOut),
-                None => Ok(Written { offset: span.end - 1, time }),
+                None => Ok(Written { offset: span.end - 1, time, shortage: None }),
             }
         });
         results.collect()

@@ -62,19 +62,26 @@ impl HistoryReader<'_> {
         Ok(extents)
     }
 
-    /// Passes the stream's records to `visit`, one partition after the other.
-    pub(crate) fn scan(&self, extents: &[Extent], start: ScanStart<'_>, visit: &mut Visit<'_>) -> Result<(), Error> {
+    /// Passes the stream's records to `visit`, one partition after the other. Returns the offsets at which it has begun.
+    pub(crate) fn scan(
+        &self,
+        extents: &[Extent],
+        start: ScanStart<'_>,
+        visit: &mut Visit<'_>,
+    ) -> Result<TopicOffsets, Error> {
+        let mut starts = TopicOffsets::new();
         for (extent, recent) in extents.iter().zip(self.starting_at(extents, None)) {
             let by_time = self.first_offset(&extent.partition, recent.offsets, start.from_ms)?;
             let given = start.offsets.and_then(|offsets| extent.offset_in(offsets)).unwrap_or(i64::MAX);
             let Extent { partition, offsets, .. } = extent.after(by_time.saturating_sub(start.look_back).min(given));
+            starts.entry(partition.topic.clone()).or_default().insert(partition.number, offsets.start);
             self.each(&partition.topic, [(partition.number, offsets)].into(), &mut |message| {
                 let fields = || last_header(message, HEADER_KEY).and_then(LedgerFields::decode);
                 let Some(record) = self.record(message) else { return ControlFlow::Continue(()) };
                 visit(&record, fields().map(|fields| fields.gap_count))
             })?;
         }
-        Ok(())
+        Ok(starts)
     }
 
     /// Returns which records the partitions still have.
