@@ -9,6 +9,9 @@ use twinfeed_chaos::{
 };
 
 use super::readers::{export, python, time};
+use crate::providers::provider::now_ms;
+
+const PING_INTERVAL_MS: u64 = 5_000;
 
 pub(super) struct Exchange {
     /// That of the market and its topic.
@@ -88,13 +91,23 @@ impl Exchange {
         });
     }
 
+    /// Waits until the market's verdict on some recent moment is complete.
+    pub(super) fn wait_recording(&self, cluster: &TestCluster) {
+        cluster.wait_until("a complete moment", || {
+            std::thread::sleep(Duration::from_secs(1));
+            let at_ms = now_ms() - PING_INTERVAL_MS;
+            let command = format!("connector coverage {} --strict {}", self.name, bounds(&(at_ms - 1..at_ms)));
+            cluster.wsctl("n1", None, &command).unwrap().0 == 0
+        });
+    }
+
     /// Exports a period, expecting this exit code, and has the exchange check the file. Returns what it has counted.
     pub(super) fn audit(&self, cluster: &TestCluster, period: &Range<u64>, extension: &str, code: i32) -> Value {
         let file = cluster.dir().join(format!("{}-{}.{extension}", self.name, period.end));
         export(cluster, &format!("{} {} --books -o {}", self.name, bounds(period), file.display()), code);
         let audit = self.control(&format!("audit?file={}", file.display()));
         assert_eq!(audit["faults"], json!([]), "{}: {audit:#}", self.name);
-        println!("{}: {audit} after {}", self.name, self.control("state"));
+        println!("{}: {audit} after {}", self.name, self.control("state")["requests"]);
         audit
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn outage(cluster: &TestCluster, exchanges: &[&Exchange], length: Dur
 }
 
 #[track_caller]
-fn assert_books_are_right(audit: &Value) {
+pub(super) fn assert_books_are_right(audit: &Value) {
     assert!(audit["without_book"] == 0 && audit["wrong_books"] == 0 && audit["compared"] != 0, "{audit}");
 }
 

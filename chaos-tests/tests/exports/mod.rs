@@ -2,12 +2,15 @@
 //! of five exchanges, which enforce their limits and compare a file with what they have sent.
 
 mod books;
+mod distance;
 mod exchange;
 mod files;
 mod lists;
 mod markets;
 mod operations;
+mod probes;
 pub(crate) mod readers;
+mod replicas;
 mod schedule;
 mod tampering;
 mod upgrade;

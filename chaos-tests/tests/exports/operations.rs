@@ -13,7 +13,7 @@ const VENUES: [&str; 3] = ["binance", "okx", "kraken"];
 /// The calls that change something and are not drawn, each with the reason.
 const EXCUSED: [(&str, &str); 5] = [
     ("CreateToken RevokeToken SetLogLevel", "it changes no stream"),
-    ("ProbeFeed", "it writes nothing"),
+    ("ProbeFeed ProbeRecipe", "it writes nothing"),
     ("AlterConnectorOffsets", "no recipe of a market has a cursor"),
     ("RemoveNode RetireNode", "it moves streams as a kill or a drain does"),
     ("UpgradeCluster", "a new cluster has the highest version"),

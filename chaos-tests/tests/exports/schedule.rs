@@ -126,11 +126,14 @@ impl Run {
         let clocks = tempfile::tempdir().unwrap();
         NODES.iter().for_each(|node| fs::write(clocks.path().join(node), 0_i64.to_ne_bytes()).unwrap());
         let cluster = start_nodes(broker.as_ref().unwrap_or_else(|| Broker::shared()).bootstrap(), &clocks);
-        let exchange = Exchange::start(&cluster, &format!("{venue} --symbols 4 --busy-every 2"));
+        // A schedule has the faults of a year within minutes, and a restore starts nodes that know of no earlier connection.
+        let exchange = Exchange::start(&cluster, &format!("{venue} --symbols 4 --busy-every 2 --connections 100 1"));
         // Kraken allows one request a second, which the refreshes share with the fills.
         let own = [
             ("twinfeed.market.symbols.refresh.ms", "5000"),
             (PER_CONNECTION, "2"),
+            ("twinfeed.host.connections.max", "30"),
+            ("twinfeed.host.connections.window.ms", "1000"),
             ("topic.creation.default.partitions", "3"),
         ];
         let mut run = Self {

@@ -53,7 +53,8 @@ struct Market<'a> {
 
 impl<'a> Market<'a> {
     fn start(cluster: &'a TestCluster, release: Release, venue: &str, symbols: &[usize]) -> Self {
-        let exchange = Exchange::start(cluster, &format!("{venue} --symbols 4 --busy-every 2"));
+        // The last release keeps to no limit on connections.
+        let exchange = Exchange::start(cluster, &format!("{venue} --symbols 4 --busy-every 2 --connections 100 1"));
         let definitions = exchange.definitions(|arguments| release.wsctl(cluster, arguments), &[]);
         let market =
             Self { cluster, release, definition: definitions[0]["name"].as_str().unwrap().to_owned(), exchange };

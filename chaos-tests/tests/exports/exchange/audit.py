@@ -40,7 +40,10 @@ def audit(exchange, file):
         found += rebuild(exchange, symbol, own, period, counts) if is_valid else []
         counts.update(without_book=int(not is_valid))
         faults += [f"{name}: {fault}" for fault in found]
-    return {**counts, "faults": faults[:20] + exchange.violations[:10]}
+    # Only the snapshots since the last outage count.
+    up_us = exchange.up_ms * 1000
+    snapshots = [sum(row["kind"] == "snapshot" and row["receive_time"] >= up_us for row, _ in by_symbol[name]) for name in exchange.symbols]
+    return {**counts, "fewest_snapshots": min(snapshots), "faults": faults[:20] + exchange.violations[:10]}
 
 
 def trades_of(exchange, symbol, rows):

@@ -3,19 +3,22 @@
 import asyncio
 import collections
 import contextlib
+import copy
 import itertools
 import json
 import random
 import time
 from collections.abc import Callable
 
-from aiohttp import WSMsgType, web
+from aiohttp import WSMessage, WSMsgType, web
 from audit import audit
 from ledger import judge
 from market import Clock, Symbol, now_ms
 
 TICK_S = 0.1
 BAN_S = 120
+# On a busy machine, an attempt to connect may be seen this much later than the attempts after it.
+SCHEDULING_S = 0.5
 TICKS_PER_SECOND = round(1 / TICK_S)
 
 
@@ -24,8 +27,8 @@ def compact(value):
 
 
 class Connection:
-    def __init__(self, request):
-        self.request = request
+    def __init__(self, request, delay_s):
+        self.request, self.delay_s = request, delay_s
         self.topics = set()
         # Each function returns a heartbeat that the connection gets every second.
         self.heartbeats: list[Callable[[], object]] = []
@@ -33,7 +36,8 @@ class Connection:
         self.queue = asyncio.Queue()
 
     def send(self, message):
-        self.queue.put_nowait(compact(message))
+        """Bytes are sent as a pong."""
+        self.queue.put_nowait((time.monotonic() + self.delay_s, message if isinstance(message, bytes) else compact(message)))
 
 
 class Exchange:
@@ -42,16 +46,24 @@ class Exchange:
     # The weight that one address may use within a number of seconds, wherever they begin.
     limit = (600, 60)
     messages_per_second = None
+    # The attempts to connect that one address may make within a number of seconds, and for how long more get it banned.
+    connection_limit: tuple[int, int]
+    connection_ban_s = 0
 
     def __init__(self, options):
         self.options = options
         self.random = random.Random(1)
+        Clock.ahead_ms = 60_000 if options.breaks == "clock" else 0
         names = [self.spelling.format(f"C{n:04}") for n in range(options.symbols)]
         self.symbols = {name: Symbol(name, self.random, options.levels) for name in names}
         self.connections = set()
         self.accepts = lambda request: True
         self.spent = collections.deque()
         self.blocked_until = 0
+        self.delay_s = options.round_trip_ms / 2000
+        self.attempts = collections.deque()
+        self.banned_until = 0
+        self.up_ms = 0
         self.requests = collections.Counter()
         self.violations = []
         # Each message as the topic must have it, with its trade or update.
@@ -69,6 +81,8 @@ class Exchange:
                 if self.random.random() < 0.5:
                     self.publish_update(symbol, symbol.update())
                 else:
+                    if self.options.breaks == "numbers":
+                        symbol.trade()
                     trades = [symbol.trade() for _ in range(self.random.choice([1, 1, 2]))]
                     items = [self.trade(symbol.name, trade) for trade in trades]
                     self.sent.update(zip(map(compact, items), trades, strict=True))
@@ -82,7 +96,11 @@ class Exchange:
         """An archive knows no delisted symbol."""
         if not self.symbols[name].is_listed:
             raise web.HTTPBadRequest(text='{"code":-1121,"msg":"Invalid symbol."}')
-        return self.symbols[name]
+        symbol = self.symbols[name]
+        if self.options.breaks == "archive":
+            symbol = copy.copy(symbol)
+            symbol.trades = [trade._replace(price="1.00") for trade in symbol.trades]
+        return symbol
 
     def add_symbol(self) -> None:
         name = self.spelling.format(f"C{len(self.symbols):04}")
@@ -105,7 +123,8 @@ class Exchange:
     def publish(self, topic, message):
         for connection in self.connections:
             if topic in connection.topics:
-                connection.send(self.wrapped(connection, topic, compact(message)))
+                own = f',"connection":{id(connection)}}}' if self.options.breaks == "copies" else "}"
+                connection.send(self.wrapped(connection, topic, compact(message)[:-1] + own))
 
     def wrapped(self, connection, topic, message):
         return message
@@ -113,8 +132,39 @@ class Exchange:
     def greet(self, connection):
         """Most exchanges wait for the client."""
 
+    def send_snapshot(self, connection: Connection, message: object) -> None:
+        self.requests["snapshots"] += 1
+        if self.options.breaks != "snapshots":
+            connection.send(message)
+
+    def count_attempt(self) -> None:
+        """An attempt counts even while the exchange is down."""
+        now, (limit, seconds) = time.monotonic(), self.options.connections or self.connection_limit
+        self.attempts.append(now)
+        while self.attempts[0] <= now - seconds + SCHEDULING_S:
+            self.attempts.popleft()
+        self.requests["connections"] += 1
+        self.requests["most connections"] = max(self.requests["most connections"], len(self.attempts))
+        if len(self.attempts) > limit:
+            self.violations.append(f"{len(self.attempts)} attempts to connect in {seconds} s")
+            self.banned_until = now + self.connection_ban_s
+        if now <= self.banned_until:
+            raise web.HTTPTooManyRequests()
+
+    def receive(self, connection: Connection, message: WSMessage) -> None:
+        if message.type == WSMsgType.PING:
+            connection.send(bytes(message.data))
+        elif message.type == WSMsgType.TEXT:
+            try:
+                self.answer(connection, json.loads(message.data) if message.data[0] == "{" else message.data)
+            except (AssertionError, KeyError) as error:
+                self.violations.append(f"{error!r} in a message")
+
     async def socket(self, request):
-        socket, connection = web.WebSocketResponse(compress=False), Connection(request)
+        socket, connection = web.WebSocketResponse(compress=False, autoping=False), Connection(request, self.delay_s)
+        self.count_attempt()
+        # TCP, TLS and the upgrade take a round trip each.
+        await asyncio.sleep(6 * self.delay_s)
         if not self.accepts(request):
             raise web.HTTPServiceUnavailable()
         await socket.prepare(request)
@@ -122,7 +172,10 @@ class Exchange:
         async def write():
             with contextlib.suppress(ConnectionError):
                 while True:
-                    await socket.send_str(await connection.queue.get())
+                    at, message = await connection.queue.get()
+                    if at > time.monotonic():
+                        await asyncio.sleep(at - time.monotonic())
+                    await (socket.pong(message) if isinstance(message, bytes) else socket.send_str(message))
 
         writing = asyncio.create_task(write())
         self.connections.add(connection)
@@ -133,8 +186,8 @@ class Exchange:
                     now = time.monotonic()
                     connection.received = [at for at in connection.received if at > now - 1] + [now]
                     assert len(connection.received) <= (self.messages_per_second or float("inf")), "too many messages"
-                    self.answer(connection, json.loads(message.data) if message.data[0] == "{" else message.data)
-        except (AssertionError, KeyError) as error:
+                asyncio.get_running_loop().call_later(self.delay_s, self.receive, connection, message)
+        except AssertionError as error:
             self.violations.append(f"{error!r} in a message")
         finally:
             self.connections.discard(connection)
@@ -162,6 +215,9 @@ class Exchange:
 
     def endpoint(self, answer):
         async def handle(request):
+            await asyncio.sleep(self.delay_s)
+            if self.options.breaks == "country":
+                raise web.HTTPUnavailableForLegalReasons(link=None)
             if not self.accepts(request) and not self.connections:
                 raise web.HTTPServiceUnavailable()
             try:
@@ -170,6 +226,7 @@ class Exchange:
                 self.violations.append(f"{error!r} in {request.path_qs}")
                 raise web.HTTPBadRequest() from error
             response.enable_compression()
+            await asyncio.sleep(self.delay_s)
             return response
 
         return handle
@@ -182,7 +239,7 @@ class Exchange:
                     if connection.request.transport:
                         connection.request.transport.abort()
             case "up":
-                self.accepts = lambda request: True
+                self.accepts, self.up_ms = lambda request: True, now_ms()
             case "up-for-secondary":
                 self.accepts = lambda request: "secondary" in request.query
             case "allow":

@@ -21,6 +21,7 @@ class Binance(Exchange):
     paths = ("/ws", "/stream")
     limit = (6000, 60)
     messages_per_second = 5
+    connection_limit = (300, 300)
     trade_id = "t"
 
     def endpoints(self):
@@ -36,7 +37,8 @@ class Binance(Exchange):
         if self.options.book_age_ms:
             old = next((it for it in reversed(symbol.updates) if it.ms <= now_ms() - self.options.book_age_ms), symbol.updates[0])
             return {"lastUpdateId": old.last, "bids": [list(map(str, level)) for level in old.top], "asks": []}
-        return {"lastUpdateId": symbol.number, "bids": symbol.levels(limit), "asks": []}
+        number = 7 if self.options.breaks == "snapshots" else symbol.number
+        return {"lastUpdateId": number, "bids": symbol.levels(limit), "asks": []}
 
     def archive(self, query):
         self.spend("trades", 25)
@@ -79,6 +81,7 @@ class Coinbase(Exchange):
     spelling = "{}-USD"
     limit = (25, 2)
     messages_per_second = 8
+    connection_limit = (8, 1)
     trade_id = "trade_id"
 
     def endpoints(self):
@@ -105,7 +108,7 @@ class Coinbase(Exchange):
             if channel == "matches":
                 connection.send(self.trade(name, symbol.trades[-1]) | {"type": "last_match"})
             else:
-                connection.send({"type": "snapshot", "product_id": name, "asks": [], "bids": symbol.levels(None)})
+                self.send_snapshot(connection, {"type": "snapshot", "product_id": name, "asks": [], "bids": symbol.levels(None)})
 
     def heartbeat(self, name: str) -> dict[str, object]:
         last = self.symbols[name].trades[-1].id
@@ -126,6 +129,9 @@ class Kraken(Exchange):
     spelling = "{}/USD"
     paths = ("/v2",)
     limit = (20, 20)
+    messages_per_second = 20
+    connection_limit = (150, 600)
+    connection_ban_s = 600
     trade_id = "trade_id"
 
     def endpoints(self):
@@ -158,7 +164,7 @@ class Kraken(Exchange):
             result = {"channel": channel, "symbol": name}
             connection.send({"method": "subscribe", "result": result, "success": True, "req_id": message["req_id"]})
             if channel == "book":
-                connection.send(self.book("snapshot", name, self.symbols[name].levels(message["params"]["depth"]), now_ms()))
+                self.send_snapshot(connection, self.book("snapshot", name, self.symbols[name].levels(message["params"]["depth"]), now_ms()))
         connection.heartbeats = [lambda: {"channel": "heartbeat"}]
 
     def book(self, kind, name, levels, ms):
@@ -183,6 +189,7 @@ class Okx(Exchange):
     spelling = "{}-USDT"
     paths = ("/ws/v5/public", "/ws/v5/business")
     limit = (20, 2)
+    connection_limit = (3, 1)
     trade_id = "tradeId"
     candles = {"channel": "candle1m", "instId": "BTC-USDT"}
     empty_update_after_ms = 60_000
@@ -217,7 +224,7 @@ class Okx(Exchange):
             connection.topics.add((channels[argument["channel"]], symbol.name))
             connection.send({"event": "subscribe", "arg": argument, "connId": str(id(connection))})
             if argument["channel"] == "books":
-                connection.send(self.book("snapshot", symbol.name, symbol.levels(400), now_ms(), (-1, symbol.number)))
+                self.send_snapshot(connection, self.book("snapshot", symbol.name, symbol.levels(400), now_ms(), (-1, symbol.number)))
 
     def candle(self) -> dict[str, object]:
         return {"arg": self.candles, "data": [[str(now_ms() // 60_000 * 60_000), *["60000"] * 4, "1", "60000", "60000", "0"]]}
@@ -248,6 +255,7 @@ class Okx(Exchange):
 
 class Bybit(Exchange):
     paths = ("/v5/public/spot",)
+    connection_limit = (500, 300)
     trade_id = "i"
 
     def endpoints(self):
@@ -273,7 +281,7 @@ class Bybit(Exchange):
             symbol = self.symbols[name]
             connection.topics.add(({"publicTrade": "trades", "orderbook.50": "book"}[channel], name))
             if channel != "publicTrade":
-                connection.send(self.book("snapshot", name, symbol.levels(50), now_ms(), symbol.number))
+                self.send_snapshot(connection, self.book("snapshot", name, symbol.levels(50), now_ms(), symbol.number))
 
     def book(self, kind, name, levels, ms, number):
         return {"topic": f"orderbook.50.{name}", "ts": ms, "type": kind, "data": {"s": name, "b": levels, "a": [], "u": number}, "cts": ms}

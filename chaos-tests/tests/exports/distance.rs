@@ -1,0 +1,151 @@
+//! The market recipes against exchanges that are 250 ms away, have many symbols, and limit the attempts to connect.
+
+use std::time::Duration;
+
+use serde_json::json;
+use twinfeed_chaos::{harness::sleep_for, testing::TestCluster};
+
+use super::{
+    exchange::Exchange,
+    markets::{assert_books_are_right, kill_and_restart, outage, wait_redundant},
+};
+use crate::providers::provider::now_ms;
+
+const INTERVAL: &str = "twinfeed.snapshot.interval.ms";
+
+/// Applies a recipe, with this interval for its books.
+fn apply(cluster: &TestCluster, exchange: &Exchange, interval_ms: u64) {
+    let wsctl = |arguments: &str| cluster.wsctl("n1", None, arguments).unwrap();
+    let mut definitions = exchange.definitions(wsctl, &[]);
+    for interval in definitions.iter_mut().filter_map(|definition| definition["config"].get_mut(INTERVAL)) {
+        *interval = interval_ms.to_string().into();
+    }
+    exchange.apply_with(cluster, wsctl, definitions);
+}
+
+/// Waits until each exchange has sent two more snapshots for each of its symbols, and the last snapshots are written.
+fn wait_two_refreshes(cluster: &TestCluster, markets: &[(&Exchange, u64)]) {
+    let sent = |exchange: &Exchange| exchange.requests("snapshots") + exchange.requests("books");
+    let goals = Vec::from_iter(markets.iter().map(|(exchange, symbols)| (exchange, sent(exchange) + 2 * symbols)));
+    cluster.wait_until("two refreshes", || {
+        sleep_for(Duration::from_secs(1));
+        goals.iter().all(|(exchange, goal)| sent(exchange) >= *goal)
+    });
+    sleep_for(Duration::from_secs(5));
+}
+
+#[test]
+#[ignore = "runs in `./dev test ci`"]
+fn every_book_is_renewed_although_each_answer_is_late() {
+    let cluster = &TestCluster::start(1);
+    let markets = [("kraken", 200), ("okx", 25), ("bybit", 30)].map(|(venue, symbols)| {
+        let exchange =
+            Exchange::start(cluster, &format!("{venue} --symbols {symbols} --busy-every 12 --round-trip-ms 250"));
+        apply(cluster, &exchange, 8_000);
+        (exchange, symbols)
+    });
+    markets.iter().for_each(|(exchange, _)| exchange.wait_recording(cluster));
+    let from_ms = now_ms();
+    wait_two_refreshes(cluster, &markets.each_ref().map(|(exchange, symbols)| (exchange, *symbols)));
+    let period = from_ms..now_ms();
+    for (exchange, _) in &markets {
+        let audit = exchange.audit(cluster, &period, "jsonl", 0);
+        assert_books_are_right(&audit);
+        // The first snapshot of each symbol is the one from before the period.
+        assert!(audit["fewest_snapshots"].as_u64() >= Some(2), "{audit}\n{}", exchange.status(cluster));
+    }
+}
+
+#[test]
+#[ignore = "runs in `./dev test ci`"]
+fn an_outage_leaves_room_within_the_limit_on_connections() {
+    let cluster = &TestCluster::start(3);
+    let okx = Exchange::start(cluster, "okx --symbols 100 --busy-every 25 --round-trip-ms 250");
+    okx.apply(cluster, &[]);
+    let kraken = Exchange::start(cluster, "kraken --symbols 12 --round-trip-ms 250 --connections 45 30");
+    let keys = [
+        ("twinfeed.host.connections.max", "45"),
+        ("twinfeed.host.connections.window.ms", "30000"),
+        ("twinfeed.market.symbols.per.connection", "4"),
+        ("websocket.reconnect.interval.ms", "200"),
+        ("websocket.reconnect.backoff.max.ms", "500"),
+    ];
+    kraken.apply(cluster, &keys);
+    wait_redundant(cluster, "");
+    outage(cluster, &[&kraken, &okx], Duration::from_secs(10));
+    for exchange in [&kraken, &okx] {
+        assert_eq!(exchange.control("state")["violations"], json!([]), "{}", exchange.name);
+    }
+}
+
+/// Records a market of the real size through a kill, a reset of all connections, an outage of two minutes, and two refreshes.
+fn record_whole(venue: &str, symbols: u64, interval_ms: u64) {
+    let mut cluster = TestCluster::start(3).waiting_at_most(Duration::from_secs(2_400));
+    let busy_every = symbols / 10;
+    let exchange = Exchange::start(
+        &cluster,
+        &format!("{venue} --symbols {symbols} --busy-every {busy_every} --round-trip-ms 250"),
+    );
+    let began_ms = now_ms();
+    apply(&cluster, &exchange, interval_ms);
+    wait_redundant(&cluster, "");
+    let from_ms = now_ms();
+    println!(
+        "{venue}: redundant after {} ms, with {} connections",
+        from_ms - began_ms,
+        exchange.requests("connections")
+    );
+    let leader = cluster.leader().unwrap();
+    kill_and_restart(&mut cluster, &leader);
+    let reset_ms = now_ms();
+    ["down", "up"].into_iter().for_each(|command| drop(exchange.control(command)));
+    // The status shows the reset only with the owners' next reports.
+    sleep_for(Duration::from_secs(3));
+    wait_redundant(&cluster, "");
+    println!("{venue}: redundant {} ms after a reset", now_ms() - reset_ms);
+    let end_ms = outage(&cluster, &[&exchange], Duration::from_secs(120));
+    println!("{venue}: redundant {} ms after the outage", now_ms() - end_ms);
+    let after_ms = now_ms();
+    wait_two_refreshes(&cluster, &[(&exchange, symbols)]);
+    let has_archive = venue != "bybit";
+    if has_archive {
+        exchange.wait_covered(&cluster, " --kinds trades", &(from_ms..after_ms));
+    }
+    let to_ms = now_ms();
+    let audit = exchange.audit(&cluster, &(from_ms..to_ms), "parquet", i32::from(venue != "binance"));
+    assert_books_are_right(&audit);
+    assert_eq!(audit["missing_trades"] == 0, has_archive, "{audit}");
+    // Since the outage there have been two refreshes. Except at Binance, the new connections have brought snapshots too.
+    let snapshots_min = if venue == "binance" { 2 } else { 3 };
+    assert!(audit["fewest_snapshots"].as_u64() >= Some(snapshots_min), "{audit}\n{}", exchange.status(&cluster));
+}
+
+#[test]
+#[ignore = "takes about an hour, because of the exchange's limit on requests"]
+fn a_whole_market_of_binance_keeps_to_its_limits() {
+    record_whole("binance", 1_400, 900_000);
+}
+
+#[test]
+#[ignore = "takes about ten minutes"]
+fn a_whole_market_of_bybit_keeps_to_its_limits() {
+    record_whole("bybit", 500, 120_000);
+}
+
+#[test]
+#[ignore = "takes about ten minutes"]
+fn a_whole_market_of_coinbase_keeps_to_its_limits() {
+    record_whole("coinbase", 500, 120_000);
+}
+
+#[test]
+#[ignore = "takes about an hour, because of the exchange's limit on requests"]
+fn a_whole_market_of_kraken_keeps_to_its_limits() {
+    record_whole("kraken", 1_400, 600_000);
+}
+
+#[test]
+#[ignore = "takes about ten minutes"]
+fn a_whole_market_of_okx_keeps_to_its_limits() {
+    record_whole("okx", 500, 120_000);
+}
