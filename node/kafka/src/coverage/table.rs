@@ -194,10 +194,19 @@ impl Question {
         gap.cause == GapCause::NotSubscribed && gap.from_ms <= self.created_at_ms.saturating_add(CLOCK_TOLERANCE_MS)
     }
 
+    /// Returns whether the owner of a new stream has yet to record when the stream began. The headers do not show that time, because
+    /// the first records arrive before the last symbol is subscribed.
+    fn awaits_start(&self, history: &History) -> bool {
+        let says_nothing = |it: &Checkpoint| it.began_ms.is_none() && it.complete.is_empty();
+        self.now_ms < self.created_at_ms.saturating_add(SILENCE_MS)
+            && !history.checkpoints.is_empty()
+            && history.checkpoints.values().all(says_nothing)
+    }
+
     /// Returns the rows of the window. `evidence` is from a search of [`Self::holes`], and retention may have removed records
     /// from before `retained_ms`.
     pub(crate) fn answer(&self, mut history: History, evidence: &Evidence, retained_ms: u64) -> Coverage {
-        let holes = self.holes(&history);
+        let holes = if self.awaits_start(&history) { Intervals::default() } else { self.holes(&history) };
         evidence.add_to(&mut history, &holes);
         let history = self.narrowed(history, evidence);
         let mut gaps: Vec<CoverageRow> = history.gaps().map(|(gap, _)| CoverageRow::of_gap(gap)).collect();

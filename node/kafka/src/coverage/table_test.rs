@@ -455,3 +455,14 @@ proptest! {
         prop_assert!(covered.covers(from_ms..now_ms));
     }
 }
+
+#[test]
+fn a_new_stream_is_complete_only_from_the_start_that_its_owner_is_about_to_record() {
+    let mut topic = Topic::default();
+    let first = Checkpoint { part: 1, at_ms: 900, ..Checkpoint::default() };
+    topic.record(first).write(0, 1_000, &[]).write(0, 5_000, &[]);
+    let rows = topic.periods(1_000, false);
+    assert_eq!((states(&rows), rows[0].unknown), (vec![(1_000, NOW_MS, UNKNOWN)], Some(UnknownReason::NotRecordedYet)));
+    let begun = Checkpoint { began_ms: Some(3_000), ..topic.checkpoint([(3_000, 4_900)]) };
+    assert_eq!(topic.record(begun).states(1_000)[..2], [(1_000, 3_000, UNKNOWN), (3_000, 4_900, COMPLETE)]);
+}
