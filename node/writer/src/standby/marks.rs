@@ -23,7 +23,7 @@ pub(super) struct MarkRelay {
     /// Marks that wait until the frames before this index have been sent, and the list of their connection.
     pending: Option<(SubscriptionId, u64, KnownMarks, SymbolList)>,
     /// The list of symbols that was last reported to the owner.
-    told: SymbolList,
+    reported: SymbolList,
 }
 
 impl MarkRelay {
@@ -80,7 +80,7 @@ impl StreamStandby {
 
     /// Returns the list, if the owner does not have it.
     fn tell_list(&mut self, list: SymbolList) -> Option<SymbolList> {
-        (std::mem::replace(&mut self.marks.told, list.clone()) != list).then_some(list)
+        (std::mem::replace(&mut self.marks.reported, list.clone()) != list).then_some(list)
     }
 
     /// Returns the marks that are due. They precede any other message that is due.
@@ -111,7 +111,7 @@ impl StreamStandby {
     }
 
     pub(crate) fn receive_ledger(&mut self, mut ledger: OwnerLedger, now_ms: u64) {
-        ledger.lists.iter_mut().for_each(|handed| handed.resolve(&self.marks.told));
+        ledger.lists.iter_mut().for_each(|handed| handed.resolve(&self.marks.reported));
         self.refused_through_ms = ledger.refused_through_ago_ms.map(|ago_ms| now_ms.saturating_sub(ago_ms));
         if ledger.books.is_none() && ledger.books_revision == self.owner_ledger.books_revision {
             ledger.books = self.owner_ledger.books.take();
