@@ -58,6 +58,26 @@ fn every_book_is_renewed_although_each_answer_is_late() {
 
 #[test]
 #[ignore = "runs in `./dev test ci`"]
+fn symbols_are_subscribed_in_lists_where_the_exchange_takes_lists() {
+    let cluster = &TestCluster::start(1);
+    let exchanges = ["kraken", "okx"].map(|venue| {
+        let exchange = Exchange::start(cluster, &format!("{venue} --symbols 50 --busy-every 12 --round-trip-ms 250"));
+        exchange.apply(cluster, &[]);
+        exchange
+    });
+    for exchange in &exchanges {
+        exchange.wait_recording(cluster);
+        let (messages, connections) = (exchange.requests("subscriptions"), exchange.requests("connections"));
+        assert!(
+            (1..=connections).contains(&messages),
+            "{}: {messages} messages, {connections} connections",
+            exchange.name
+        );
+    }
+}
+
+#[test]
+#[ignore = "runs in `./dev test ci`"]
 fn an_outage_leaves_room_within_the_limit_on_connections() {
     let cluster = &TestCluster::start(3);
     let okx = Exchange::start(cluster, "okx --symbols 100 --busy-every 25 --round-trip-ms 250");

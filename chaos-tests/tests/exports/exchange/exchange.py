@@ -155,6 +155,7 @@ class Exchange:
         if message.type == WSMsgType.PING:
             connection.send(bytes(message.data))
         elif message.type == WSMsgType.TEXT:
+            self.requests["subscriptions"] += '"subscribe"' in message.data
             try:
                 self.answer(connection, json.loads(message.data) if message.data[0] == "{" else message.data)
             except (AssertionError, KeyError) as error:
