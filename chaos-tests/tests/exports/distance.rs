@@ -100,7 +100,8 @@ fn an_outage_leaves_room_within_the_limit_on_connections() {
 
 /// Records a market of the real size through a kill, a reset of all connections, an outage of two minutes, and two refreshes.
 fn record_whole(venue: &str, symbols: u64, interval_ms: u64) {
-    let mut cluster = TestCluster::start(3).waiting_at_most(Duration::from_secs(2_400));
+    // Binance's limit on requests allows the fills in 20 minutes, and only then the two refreshes in 28 minutes.
+    let mut cluster = TestCluster::start(3).waiting_at_most(Duration::from_secs(4_800));
     let busy_every = symbols / 10;
     let exchange = Exchange::start(
         &cluster,
@@ -123,10 +124,16 @@ fn record_whole(venue: &str, symbols: u64, interval_ms: u64) {
     sleep_for(Duration::from_secs(3));
     wait_redundant(&cluster, "");
     println!("{venue}: redundant {} ms after a reset", now_ms() - reset_ms);
+    let books_before = exchange.requests("books");
     let end_ms = outage(&cluster, &[&exchange], Duration::from_secs(120));
     println!("{venue}: redundant {} ms after the outage", now_ms() - end_ms);
     let after_ms = now_ms();
+    cluster.wait_until("all books", || {
+        sleep_for(Duration::from_secs(1));
+        venue != "binance" || exchange.requests("books") >= books_before + symbols
+    });
     wait_two_refreshes(&cluster, &[(&exchange, symbols)]);
+    println!("{venue}: two refreshes {} s after the outage", (now_ms() - end_ms) / 1_000);
     let has_archive = venue != "bybit";
     if has_archive {
         exchange.wait_covered(&cluster, " --kinds trades", &(from_ms..after_ms));
@@ -135,9 +142,8 @@ fn record_whole(venue: &str, symbols: u64, interval_ms: u64) {
     let audit = exchange.audit(&cluster, &(from_ms..to_ms), "parquet", i32::from(venue != "binance"));
     assert_books_are_right(&audit);
     assert_eq!(audit["missing_trades"] == 0, has_archive, "{audit}");
-    // Since the outage there have been two refreshes. Except at Binance, the new connections have brought snapshots too.
-    let snapshots_min = if venue == "binance" { 2 } else { 3 };
-    assert!(audit["fewest_snapshots"].as_u64() >= Some(snapshots_min), "{audit}\n{}", exchange.status(&cluster));
+    // Each book has a snapshot from the end of the outage, and a snapshot from each refresh.
+    assert!(audit["fewest_snapshots"].as_u64() >= Some(3), "{audit}\n{}", exchange.status(&cluster));
 }
 
 #[test]
