@@ -105,7 +105,8 @@ impl Exchange {
     pub(super) fn audit(&self, cluster: &TestCluster, period: &Range<u64>, extension: &str, code: i32) -> Value {
         let file = cluster.dir().join(format!("{}-{}.{extension}", self.name, period.end));
         export(cluster, &format!("{} {} --books -o {}", self.name, bounds(period), file.display()), code);
-        let audit = self.control(&format!("audit?file={}", file.display()));
+        let command = format!("audit?file={}", file.display());
+        let audit = cluster.wait("the audit", || Some(self.control(&command)).filter(|audit| !audit.is_null()));
         assert_eq!(audit["faults"], json!([]), "{}: {audit:#}", self.name);
         println!("{}: {audit} after {}", self.name, self.control("state")["requests"]);
         audit

@@ -17,6 +17,7 @@ from market import Clock, Symbol, now_ms
 
 TICK_S = 0.1
 BAN_S = 120
+AUDIT_WAIT_S = 5
 # On a busy machine, an attempt to connect may be seen this much later than the attempts after it.
 SCHEDULING_S = 0.5
 TICKS_PER_SECOND = round(1 / TICK_S)
@@ -66,6 +67,7 @@ class Exchange:
         self.up_ms = 0
         self.requests = collections.Counter()
         self.violations = []
+        self.audits: dict[str, asyncio.Task[object]] = {}
         # Each message as the topic must have it, with its trade or update.
         self.sent = {}
 
@@ -232,6 +234,13 @@ class Exchange:
 
         return handle
 
+    async def audit_result(self, file: str) -> object:
+        """Returns None while the audit is running. The audit of a whole market takes longer than a client waits for an answer."""
+        if file not in self.audits:
+            self.audits[file] = asyncio.create_task(asyncio.to_thread(audit, self, file))
+        done, _ = await asyncio.wait([self.audits[file]], timeout=AUDIT_WAIT_S)
+        return self.audits.pop(file).result() if done else None
+
     async def control(self, request):
         match request.match_info["command"]:
             case "down":
@@ -265,7 +274,7 @@ class Exchange:
             case "judge":
                 return web.json_response(await asyncio.to_thread(judge, self, request.query))
             case "audit":
-                return web.json_response(await asyncio.to_thread(audit, self, request.query["file"]))
+                return web.json_response(await self.audit_result(request.query["file"]))
         symbols = {"listed": self.listed(), "symbols": list(self.symbols)}
         return web.json_response({"requests": self.requests, "violations": self.violations[:10], **symbols})
 
