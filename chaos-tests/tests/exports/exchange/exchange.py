@@ -18,8 +18,8 @@ from market import Clock, Symbol, now_ms
 TICK_S = 0.1
 BAN_S = 120
 AUDIT_WAIT_S = 5
-# On a busy machine, an attempt to connect may be seen this much later than the attempts after it.
-SCHEDULING_S = 0.5
+# An attempt to connect may wait for this many ticks until it is seen. Ticks take longer when this process gets no CPU time.
+ACCEPTING_TICKS = 5
 TICKS_PER_SECOND = round(1 / TICK_S)
 
 
@@ -63,6 +63,7 @@ class Exchange:
         self.blocked_until = 0
         self.delay_s = options.round_trip_ms / 2000
         self.attempts = collections.deque()
+        self.ticks = collections.deque([time.monotonic()], maxlen=ACCEPTING_TICKS)
         self.banned_until = 0
         self.up_ms = 0
         self.requests = collections.Counter()
@@ -75,6 +76,7 @@ class Exchange:
         """Every `--busy-every`th symbol is busy. Half of the others have a message now and then, and half never."""
         for tick in itertools.count():
             await asyncio.sleep(TICK_S)
+            self.ticks.append(time.monotonic())
             symbols = list(self.symbols.values())
             if tick % TICKS_PER_SECOND == 0:
                 self.send_heartbeats()
@@ -142,9 +144,10 @@ class Exchange:
     def count_attempt(self) -> None:
         """An attempt counts even while the exchange is down."""
         now, (limit, seconds) = time.monotonic(), self.options.connections or self.connection_limit
-        self.attempts.append(now)
-        while self.attempts[0] <= now - seconds + SCHEDULING_S:
+        while self.attempts and self.attempts[0] <= now - seconds:
             self.attempts.popleft()
+        self.attempts.append(self.ticks[0])
+        self.requests["longest accepting ms"] = max(self.requests["longest accepting ms"], round((now - self.ticks[0]) * 1000))
         self.requests["connections"] += 1
         self.requests["most connections"] = max(self.requests["most connections"], len(self.attempts))
         if len(self.attempts) > limit:
