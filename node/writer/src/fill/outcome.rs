@@ -43,6 +43,19 @@ impl Part {
         self.widenings[1] += u32::from(verdict.missed[1] || verdict.is_open[1]);
         self.problem = verdict.problem;
     }
+
+    /// Notes in a gap whether this part's symbol is filled. An unconfirmed symbol stays filled while it waits for its check, which can
+    /// take many rounds, and until that check fails.
+    fn note_in(&self, gap: &mut GapRecord, symbol: &Symbol) {
+        if self.state == PartState::Verified || self.problem.is_some() {
+            gap.unconfirmed.remove(symbol);
+        }
+        match self.state {
+            PartState::Verified => gap.verified.extend([Arc::clone(symbol)]),
+            PartState::Unconfirmed => gap.unconfirmed.extend([Arc::clone(symbol)]),
+            PartState::Due | PartState::AwaitsArchive => {}
+        }
+    }
 }
 
 impl Filler {
@@ -130,8 +143,6 @@ impl Filler {
 
     /// Notes in the job's gaps which symbols are done, and closes those for which all are.
     fn record_progress(&mut self, job: &mut Job, problem: Option<&String>, context: &mut FillContext<'_>) {
-        let in_state =
-            |state| job.parts.iter().filter(move |(_, part)| part.state == state).map(|(symbol, _)| Arc::clone(symbol));
         let mut written = job.counts.written - std::mem::replace(&mut job.recorded_written, job.counts.written);
         let mut closed = Vec::new();
         for id in &job.gaps {
@@ -139,9 +150,9 @@ impl Filler {
             let Some(mut record) = gaps.get(*id).map(|gap| gap.record.clone()) else { continue };
             let scope = self.scope(&record);
             let is_in_scope = |symbol: &Symbol| scope.as_ref().is_none_or(|scope| scope.contains(symbol));
-            record.verified.extend(in_state(PartState::Verified).filter(is_in_scope));
-            record.unconfirmed.retain(|symbol| !job.parts.contains_key(symbol));
-            record.unconfirmed.extend(in_state(PartState::Unconfirmed).filter(is_in_scope));
+            for (symbol, part) in job.parts.iter().filter(|(symbol, _)| is_in_scope(symbol)) {
+                part.note_in(&mut record, symbol);
+            }
             record.written += std::mem::take(&mut written);
             let mut own_parts = job.parts.iter().filter(|(symbol, _)| is_in_scope(symbol)).peekable();
             let is_done = !job.needs_survey && own_parts.peek().is_some() && own_parts.all(|(_, part)| part.is_done());
@@ -200,5 +211,23 @@ impl Filler {
             1..=NAMED_SYMBOLS_MAX => format!("{what} of {}", symbols.into_iter().collect::<Vec<_>>().join(", ")),
             count => format!("{what} of {count} symbols"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::completeness::GapCause;
+
+    #[test]
+    fn an_unconfirmed_symbol_stays_filled_until_its_check_has_a_result() {
+        let names = |names: &[&str]| BTreeSet::from_iter(names.iter().map(|name| Symbol::from(*name)));
+        let unconfirmed = names(&["waits", "passes", "fails"]);
+        let mut gap = GapRecord { filled: true, unconfirmed, ..GapRecord::new(1, 2, GapCause::NotSubscribed) };
+        let mut parts = ["waits", "passes", "fails"].map(|name| (Symbol::from(name), Part::default()));
+        parts[1].1.state = PartState::Verified;
+        parts[2].1.problem = Some("the archive answered 503".to_owned());
+        parts.iter().for_each(|(symbol, part)| part.note_in(&mut gap, symbol));
+        assert_eq!((gap.verified, gap.unconfirmed), (names(&["passes"]), names(&["waits"])));
     }
 }
