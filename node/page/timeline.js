@@ -72,7 +72,9 @@ export function timeline({ periods, from_ms: fromMs, to_ms: toMs }, fill) {
   const inState = (state) => periods.filter((period) => period.state === state);
   /** @param {string} state */
   const total = (state) => span(inState(state).reduce((sum, period) => sum + period.to_ms - period.from_ms, 0));
-  const [open, filled] = ["gap", "filled"].map((state) => joined(inState(state)).reverse());
+  const open = joined(inState("gap")).reverse();
+  // An outage that is only partly filled is one open entry.
+  const filled = joined(inState("filled")).filter((part) => open.every((gap) => gap.to_ms < part.from_ms || part.to_ms < gap.from_ms)).reverse();
   const openGaps = open.length;
   const bar = document.createElementNS(SVG, "svg");
   bar.setAttribute("role", "img");

@@ -63,6 +63,7 @@ impl PageFixture {
         self.browser.read("40 of 40 symbols shown")?;
         self.browser.wait("document.querySelector('#market-days button.bad') !== null")?;
         self.browser.wait("document.querySelectorAll('#market-timeline .kind.bad').length === 1")?;
+        self.browser.wait("document.querySelectorAll('#market-timeline li').length === 1")?;
         self.check_accessibility("a market", &[DESK, PHONE])?;
         self.browser.fill("Search the symbols", "s0040")?;
         self.browser.read("1 of 40 symbols shown")?;
