@@ -68,8 +68,9 @@ fn symbols_are_subscribed_in_lists_where_the_exchange_takes_lists() {
     for exchange in &exchanges {
         exchange.wait_recording(cluster);
         let (messages, connections) = (exchange.requests("subscriptions"), exchange.requests("connections"));
+        // A connection for OKX's trades also subscribes to a candle as its heartbeat.
         assert!(
-            (1..=connections).contains(&messages),
+            (1..=2 * connections).contains(&messages),
             "{}: {messages} messages, {connections} connections",
             exchange.name
         );
