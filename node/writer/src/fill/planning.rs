@@ -122,17 +122,20 @@ impl Filler {
             is_wanted && is_young && gap.due_ms <= now_ms && !self.jobs.iter().any(|job| job.gaps.contains(id))
         };
         let jobless: Vec<(u64, &KeptGap)> = context.owner.recorder.gaps.open().filter(is_due).collect();
+        let class =
+            |gap: &KeptGap| (self.is_own_hole(gap), gap.record.symbols.is_empty(), gap.record.numbers.is_empty());
+        let end_ms = |gap: &KeptGap| {
+            let alike = jobless.iter().filter(|(_, other)| class(other) == class(gap)).map(|(_, other)| &other.record);
+            if self.is_own_hole(gap) { gap.record.to_ms } else { shared_end_ms(&gap.record, alike) }
+        };
         let due = jobless.iter().copied().filter(|(_, gap)| !self.awaits_wider_fill(gap, &jobless));
-        let mut due: Vec<(u64, u64, bool)> =
-            due.map(|(id, gap)| (id, gap.record.to_ms, self.is_own_hole(gap))).collect();
+        let mut due: Vec<(u64, u64, bool)> = due.map(|(id, gap)| (id, end_ms(gap), self.is_own_hole(gap))).collect();
         due.retain(|(_, to_ms, is_own_hole)| {
             *is_own_hole || context.has_ended(to_ms.saturating_add(self.rules.margin_ms))
         });
         let mut due: Vec<(u64, &KeptGap)> =
             due.iter().filter_map(|(id, ..)| Some((*id, context.owner.recorder.gaps.get(*id)?))).collect();
         due.sort_by_key(|(_, gap)| gap.record.from_ms);
-        let class =
-            |gap: &KeptGap| (self.is_own_hole(gap), gap.record.symbols.is_empty(), gap.record.numbers.is_empty());
         let (_, first) = *due.first()?;
         let mut to_ms = first.record.to_ms;
         due.retain(|(_, gap)| {
@@ -240,6 +243,14 @@ impl Filler {
     }
 }
 
+/// Returns the end of a gap of all symbols, or of another such gap that begins near its end. The first gap's fill waits for that
+/// time, because two fills would ask for every symbol twice. It does not wait for the further gaps of a feed that keeps failing.
+fn shared_end_ms<'a>(gap: &GapRecord, others: impl Iterator<Item = &'a GapRecord>) -> u64 {
+    let concerns_all = gap.symbols.is_empty() && gap.numbers.is_empty();
+    let near = others.filter(|other| concerns_all && other.from_ms <= gap.to_ms.saturating_add(NEAR_MS));
+    near.map(|other| other.to_ms).fold(gap.to_ms, u64::max)
+}
+
 /// Returns the symbols that the stream had during a gap. The present ones stand in if its record does not say.
 fn listed(gap: &GapRecord, context: &FillContext<'_>) -> BTreeSet<Symbol> {
     if gap.listed.is_empty() { context.config.symbols.iter().cloned().collect() } else { gap.listed.clone() }
@@ -281,6 +292,13 @@ pub(super) mod tests {
             refresh: None,
             description: None,
         }
+    }
+
+    #[test]
+    fn a_fill_waits_for_the_next_gap_if_that_is_near_but_not_for_the_gap_after_it() {
+        let gap = |from_s: u64, to_s: u64| GapRecord::new(from_s * 1_000, to_s * 1_000, GapCause::NotSubscribed);
+        let gaps = [gap(100, 104), gap(105, 225), gap(226, 230), gap(300, 301)];
+        assert_eq!(gaps.each_ref().map(|it| shared_end_ms(it, gaps.iter()) / 1_000), [225, 230, 230, 301]);
     }
 
     #[test]
