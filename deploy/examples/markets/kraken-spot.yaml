@@ -42,15 +42,14 @@ config:
   twinfeed.dedup.sequence.field: /trade_id
   twinfeed.dedup.sequence.by: /symbol
 
-  # The limit is one request a second. A filled trade has the archive's notation: strings for the price and the quantity, the first
-  # letters of the side and the order type, and the time in seconds.
+  # The limit is one request a second. The message converts the archive's notation to that of the feed.
   twinfeed.host.weight.per.minute: 60
   twinfeed.backfill.url: https://api.kraken.com/0/public/Trades?pair={symbol}&since={page}&assetVersion=1
   twinfeed.backfill.list: /result/{symbol}
   twinfeed.backfill.page.first: '{from_s}'
   twinfeed.backfill.page.field: /result/last
   twinfeed.backfill.page.size: 1000
-  twinfeed.backfill.message: '{"symbol":"{symbol}","side":{{/3}},"price":{{/0}},"qty":{{/1}},"ord_type":{{/4}},"trade_id":{{/6}},"timestamp":{{/2}}}'
+  twinfeed.backfill.message: '{"symbol":"{symbol}","side":{{/3 ~ b=buy s=sell}},"price":{{/0 ~ number}},"qty":{{/1 ~ number}},"ord_type":{{/4 ~ l=limit m=market}},"trade_id":{{/6}},"timestamp":{{/2 ~ rfc3339}}}'
 ---
 name: kraken-spot-books
 config:

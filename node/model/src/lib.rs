@@ -33,6 +33,8 @@ pub mod defaults;
 mod deprecated;
 pub mod encoding;
 pub mod event;
+#[doc(hidden)]
+pub mod event_time;
 pub mod feed_keys;
 pub mod feed_url;
 pub mod foreign_keys;
@@ -43,6 +45,7 @@ pub mod ids;
 pub mod market;
 pub mod message_match;
 pub mod network;
+mod placeholder;
 pub mod quiet_hours;
 pub mod redaction;
 pub mod relay;

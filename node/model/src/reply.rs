@@ -2,15 +2,12 @@
 //! specification; `feed` resolves the references and fills the placeholders. A placeholder takes the raw JSON from the
 //! message, including quotes, so a server cannot inject more than one value.
 
-use super::{message_match::Pointer, secret::Secret};
+use super::{message_match::Pointer, placeholder::Placeholder, secret::Secret};
 pub use crate::deprecated::reply::*;
-
-/// The value of a placeholder whose field is missing from the message.
-const MISSING: &str = "null";
 
 /// A reply template: literal texts, each followed by an optional placeholder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReplyTemplate<T = Secret>(Vec<(T, Option<Pointer>)>);
+pub struct ReplyTemplate<T = Secret>(Vec<(T, Option<Placeholder>)>);
 
 impl ReplyTemplate {
     /// Parses a reply template.
@@ -18,15 +15,22 @@ impl ReplyTemplate {
     /// # Errors
     /// The reason why a placeholder is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
+        Self::parse_with(text, Placeholder::parse)
+    }
+
+    /// Parses a template whose placeholders may convert their values.
+    pub(crate) fn parse_converting(text: &str) -> Result<Self, String> {
+        Self::parse_with(text, Placeholder::parse_converting)
+    }
+
+    fn parse_with(text: &str, parse: fn(&str) -> Result<Placeholder, &'static str>) -> Result<Self, String> {
         let mut pieces = Vec::new();
         let mut rest = text;
         // `{{/` is not valid JSON syntax, so it can mark a placeholder.
         while let Some((before, placeholder)) = rest.split_once("{{/") {
-            // The error does not quote the text, which may contain a secret.
-            let bad = |_| "a placeholder must be a JSON pointer in double braces, such as {{/id}}".to_owned();
             let (pointer, after) =
                 placeholder.split_once("}}").ok_or("a placeholder that begins with {{/ is not closed by }}")?;
-            pieces.push((Secret::new(before), Some(Pointer::parse(&format!("/{pointer}")).map_err(bad)?)));
+            pieces.push((Secret::new(before), Some(parse(&format!("/{pointer}"))?)));
             rest = after;
         }
         pieces.push((Secret::new(rest), None));
@@ -41,10 +45,10 @@ impl ReplyTemplate {
     /// Returns the placeholders, in order.
     #[doc(hidden)]
     pub fn pointers(&self) -> impl Iterator<Item = &Pointer> {
-        self.0.iter().filter_map(|(_, pointer)| pointer.as_ref())
+        self.0.iter().filter_map(|(_, placeholder)| Some(&placeholder.as_ref()?.pointer))
     }
 
-    pub(super) fn pieces(&self) -> &[(Secret, Option<Pointer>)] {
+    pub(super) fn pieces(&self) -> &[(Secret, Option<Placeholder>)] {
         &self.0
     }
 
@@ -62,8 +66,8 @@ impl ReplyTemplate<String> {
         let mut answer = String::new();
         for (text, placeholder) in &self.0 {
             answer.push_str(text);
-            if let Some(pointer) = placeholder {
-                answer.push_str(pointer.find(message).unwrap_or(MISSING));
+            if let Some(placeholder) = placeholder {
+                answer.push_str(&placeholder.value(message));
             }
         }
         answer

@@ -375,7 +375,8 @@ pub(super) const TWINFEED_TABLE: &[Key] = &[
         BACKFILL_MESSAGE,
         KeyKind::Text,
         "Template that converts each item of the backfill list into a feed message: {\"s\":\"{channel}\",\"t\":{{/id}},\"p\":{{/price}}}. A JSON \
-         pointer in double braces copies that field verbatim. If unset, items are used unchanged.",
+         pointer in double braces copies that field verbatim. {{/p ~ number}} removes the quotes of a number, {{/t ~ rfc3339}} writes a time \
+         as text, and {{/side ~ b=buy s=sell}} replaces the listed values. If unset, items are used unchanged.",
     )
     .low()
     .secrecy(Secrecy::Message)

@@ -115,7 +115,7 @@ impl Template {
         let mut pieces = Vec::new();
         for (text, placeholder) in reply.pieces() {
             pieces.extend(Self::parse(text.expose())?.0);
-            pieces.extend(placeholder.clone().map(|pointer| Piece::Value(Reference::Field(pointer))));
+            pieces.extend(placeholder.clone().map(|it| Piece::Value(Reference::Field(it.pointer))));
         }
         Ok(Self(pieces))
     }

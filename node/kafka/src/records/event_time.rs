@@ -1,11 +1,6 @@
-//! Parses a message's event time from the numbers and date strings that feeds use. Pure.
+//! Reads a message's event time, for the timestamp of its record. Pure.
 
-use jiff::Timestamp;
-use twinfeed_model::message_match::Pointer;
-
-/// Smallest number read as milliseconds instead of seconds; from 1,000 times this it is microseconds, and so on. As
-/// seconds it would be the year 5138; as milliseconds it is 1973.
-const MS_FROM: f64 = 1e11;
+use twinfeed_model::{event_time, message_match::Pointer};
 
 /// Returns the time in this field of a message, in milliseconds since the Unix epoch.
 pub fn of_message(field: &Pointer, message: &[u8]) -> Option<i64> {
@@ -14,27 +9,7 @@ pub fn of_message(field: &Pointer, message: &[u8]) -> Option<i64> {
 
 /// Returns milliseconds since the Unix epoch, or `None` if `text` is not a time.
 fn ms(text: &str) -> Option<i64> {
-    let Ok(number) = text.parse::<f64>() else { return rfc3339_ms(text) };
-    // Infinity would make the loop below run forever.
-    let mut ms = if number.is_finite() { number * 1e3 } else { 0.0 };
-    while ms >= MS_FROM * 1e3 {
-        ms /= 1e3;
-    }
-    (ms > 0.0).then_some(ms as i64)
-}
-
-/// Parses an RFC 3339 time. One without an offset is in UTC.
-fn rfc3339_ms(text: &str) -> Option<i64> {
-    // RFC 3339 allows any number of decimals, and jiff nine.
-    let text = match text.split_once('.') {
-        Some((seconds, rest)) => {
-            let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-            format!("{seconds}.{}{}", &rest[..digits.min(3)], &rest[digits..])
-        }
-        None => text.to_owned(),
-    };
-    let moment = text.parse::<Timestamp>().or_else(|_| (text + "Z").parse()).ok()?;
-    Some(moment.as_millisecond()).filter(|ms| *ms > 0)
+    event_time::us(text).map(|us| (us / 1_000).cast_signed())
 }
 
 #[cfg(test)]

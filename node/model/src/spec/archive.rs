@@ -338,7 +338,7 @@ impl ConfigReader<'_> {
     }
 
     pub(super) fn backfilled_message(&mut self) -> Option<ReplyTemplate> {
-        match ReplyTemplate::parse(&self.text(BACKFILL_MESSAGE)?) {
+        match ReplyTemplate::parse_converting(&self.text(BACKFILL_MESSAGE)?) {
             Ok(message) => Some(message),
             Err(why) => {
                 let message = format!("Invalid value for configuration {BACKFILL_MESSAGE}: {why}");
