@@ -1,13 +1,14 @@
 //! A stream's history: the periods that are known to be complete, and its gaps (docs/adr/0049).
 //!
 //! `records` defines what the checkpoint topic holds. On the owner, `recorder` decides what is written and when, `gap_list`
-//! keeps the gaps, `lists` the connections' symbols, and `clock` compares this node's clock with Kafka's. [`History`] evaluates
-//! what has been read back.
+//! keeps the gaps, `lists` the connections' symbols, `late` the places of late records, and `clock` compares this node's clock with
+//! Kafka's. [`History`] evaluates what has been read back.
 
 pub(crate) mod clock;
 mod description;
 mod due;
 pub(crate) mod gap_list;
+pub(crate) mod late;
 pub(crate) mod lists;
 pub(crate) mod recorder;
 mod records;
@@ -22,7 +23,7 @@ pub use recorder::Receipt;
 pub(crate) use records::POSITIONS_KEY;
 pub use records::{
     Anchor, ChannelNumbers, Checkpoint, CursorRecord, GapRecord, Hex, HistoryEntry, HistoryRecord, KindPosition,
-    ListedGap, NumberRun, Positions, RecordOrder, Symbol, SymbolPosition, TopicOffsets,
+    LATE_MS, LateRecords, ListedGap, NumberRun, Positions, RecordOrder, Symbol, SymbolPosition, TopicOffsets,
 };
 
 pub use crate::intervals::Intervals;

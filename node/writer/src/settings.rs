@@ -71,6 +71,15 @@ pub struct StreamConfig {
 }
 
 impl StreamConfig {
+    /// Returns whether a record may have come from the archive. A fetched snapshot has no subscription either.
+    pub(crate) fn may_be_filled(&self, record: &OutRecord) -> bool {
+        let is_archived = |rules: &ArchiveRules| {
+            let kind = rules.is_archived.as_ref().filter(|_| self.books.is_some() || self.refresh.is_some());
+            kind.is_none_or(|kind| kind.read(&record.payload))
+        };
+        record.subscription == 0 && !record.is_notice && self.archive.as_deref().is_some_and(is_archived)
+    }
+
     /// Returns the configured symbol of a record, if it has one.
     pub(crate) fn symbol_of(&self, record: &OutRecord) -> Option<Symbol> {
         let name = self.symbol.as_ref()?.read(&record.payload)?;

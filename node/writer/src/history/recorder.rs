@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, ops::Range};
 use super::{
     Checkpoint, GapRecord, History, HistoryEntry, Intervals, KafkaTime, ListedGap, SymbolList,
     gap_list::GapList,
+    late::LateLog,
     lists::{ListLog, symbols_during},
 };
 use crate::{Backoff, completeness::GapCause};
@@ -38,6 +39,7 @@ pub struct Receipt {
 pub(crate) struct Recorder {
     pub(crate) gaps: GapList,
     pub(crate) lists: ListLog,
+    pub(crate) late: LateLog,
     /// The fields of the current part that last from one checkpoint to the next.
     pub(crate) part: Checkpoint,
     /// The part calls no earlier time complete. `None` until the stream has begun.
@@ -161,6 +163,7 @@ impl Recorder {
         self.excluded.remove(0..from_ms);
         self.listed.retain(|_, gap| gap.to_ms > from_ms);
         self.lists.forget_before(from_ms.saturating_sub(1));
+        self.late.begin_part();
         self.part.part += 1;
         self.part.venue_ahead_ms = None;
         self.part.records = 0;

@@ -127,6 +127,22 @@ pub struct Checkpoint {
     /// The feed has sent nothing new since `through_ms`, although its connection has answered pings until this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_until_ms: Option<u64>,
+    /// Where this part has records that were written long after their messages' time, oldest first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub late: Option<Vec<LateRecords>>,
+}
+
+/// A record that is written at most this long after its message's time need not be listed as [`LateRecords`].
+pub const LATE_MS: u64 = 180_000;
+
+/// The offsets between which a stream has written messages of an earlier period: those of a fill, those that have waited for
+/// Kafka, or those that a feed has replayed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LateRecords {
+    pub from_ms: u64,
+    pub to_ms: u64,
+    pub start_offsets: TopicOffsets,
+    pub end_offsets: TopicOffsets,
 }
 
 /// A gap as a checkpoint names it, so that the loss of the gap's own record hides nothing.
@@ -397,7 +413,7 @@ mod tests {
         let with = |text: &str, members: &str| format!("{},{members}}}", &text[..text.len() - 1]);
         let with_lists = with(
             checkpoint,
-            r#""revision":3,"lists":{"A":[[10,40]],"A,B":[[35,80]]},"gaps":[{"from_ms":20,"to_ms":30,"cause":"symbol_refused","symbols":["A"]}],"venue_ahead_ms":70"#,
+            r#""revision":3,"lists":{"A":[[10,40]],"A,B":[[35,80]]},"gaps":[{"from_ms":20,"to_ms":30,"cause":"symbol_refused","symbols":["A"]}],"venue_ahead_ms":70,"late":[{"from_ms":21,"to_ms":29,"start_offsets":{"t":{"0":4}},"end_offsets":{"t":{"0":8}}}]"#,
         );
         let with_listed = gap.replace(r#""numbers""#, r#""listed":["A","B"],"numbers""#);
         let of_market = with(

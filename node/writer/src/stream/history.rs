@@ -212,6 +212,14 @@ impl WriterStream {
     pub(super) fn note_committed(&mut self, records: &[OutRecord], now: Now) {
         let StreamPhase::Owner(owner) = &mut self.phase else { return };
         owner.recorder.part.records += records.len() as u64;
+        for record in records {
+            let received_ms = record.received_at_ns / 1_000_000;
+            owner.recorder.late.note_received(received_ms);
+            if self.settings.may_be_filled(record) {
+                let event_ms = self.settings.event_times.as_ref().and_then(|times| times.read(&record.payload));
+                owner.recorder.late.note_filled(event_ms, received_ms);
+            }
+        }
         if self.settings.cursor.is_some() {
             let last = &mut self.history.last_records;
             last.extend(
@@ -326,7 +334,7 @@ impl WriterStream {
         part.clock_behind_ms_max = part.clock_behind_ms_max.max(self.reporter.clock.behind_ms(now));
         part.venue_ahead_ms = part.venue_ahead_ms.max(self.lag.take_ahead_ms_max());
         let former_offsets = part.end_offsets.clone();
-        let checkpoint = Checkpoint {
+        let mut checkpoint = Checkpoint {
             revision: Some(self.settings.revision),
             at_ms: now.wall_ms(),
             clock_ahead_ms: self.reporter.clock.ahead_ms(now),
@@ -339,6 +347,7 @@ impl WriterStream {
             silent_until_ms,
             ..owner.recorder.part.clone()
         };
+        checkpoint.late = Some(owner.recorder.late.entries(&checkpoint, self.history.inherited_ms));
         let entries = owner.recorder.write(checkpoint, &self.list, now.ms());
         if self.settings.has_history {
             self.outputs.push(WriterOutput::Record { stream: self.settings.stream, epoch: owner.epoch, entries });

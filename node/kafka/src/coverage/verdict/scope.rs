@@ -206,6 +206,11 @@ impl Scope {
         self.subjects.iter().any(|it| it.streams.is_empty() || it.streams.iter().any(|stream| stream.has(kind)))
     }
 
+    /// Returns the names of the markets, definitions and connectors that have been selected.
+    pub fn names(&self) -> BTreeSet<&str> {
+        self.subjects.iter().map(|subject| subject.name.as_str()).collect()
+    }
+
     /// Returns the cluster of a result of [`Self::within`].
     pub fn cluster(&self) -> &str {
         self.subjects.first().map_or("", |subject| &subject.cluster)
