@@ -53,7 +53,7 @@ stage() {
   [[ $commit == "$(source_commit)" ]] ||
     say "warning: the binaries are of commit $commit, but the documentation and the SBOM's crates are of $(source_commit)"
 
-  cp "$here/systemd/twinfeed.service" "$tree/lib/systemd/system/"
+  cp "$here"/systemd/*.service "$tree/lib/systemd/system/"
   cp -r "$CHECKOUT"/{LICENSE,README.md,CHANGELOG.md,CONTRIBUTING.md,docs} "$doc/"
   cp -r "$here"/{package/node.toml,examples/feeds,examples/markets,alerts/alert-rules.yml} "$doc/examples/"
   cp "$here/systemd/node.toml" "$doc/examples/cluster.toml"
@@ -84,7 +84,7 @@ build_archive() {
   local name
   name=twinfeed-$version-linux-$(uname -m)
   cp -al "$tree" "$work/$name"
-  sed -i 's|=/usr/bin/|=/usr/local/bin/|; s|file:/usr/share/|file:/usr/local/share/|' "$work/$name/lib/systemd/system/twinfeed.service"
+  sed -i 's|=/usr/bin/|=/usr/local/bin/|; s|file:/usr/share/|file:/usr/local/share/|' "$work/$name"/lib/systemd/system/*.service
   tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -c "$name" |
     gzip -n "-$gzip_level" >"$files/$name.tar.gz"
 }

@@ -9,7 +9,7 @@ pub const KAFKA_VERSION: &str = "4.3.0";
 const POM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/pom.xml");
 
 /// Returns the directory with Kafka's jars, downloading them on the first call on a machine.
-pub(crate) fn directory() -> Result<PathBuf, Error> {
+pub fn directory() -> Result<PathBuf, Error> {
     let copy = ["-f", POM, "dependency:copy-dependencies", "-DincludeScope=runtime"];
     maven::fetched(&format!("kafka-{KAFKA_VERSION}"), &copy)
         .map_err(|error| Error::NoKafka { why: format!("{error:#}") })

@@ -107,7 +107,7 @@ fn measure(rig: &BenchCluster, name: &str, end: &str) -> Result<(u64, Table)> {
 }
 
 /// Runs a shell command, which must succeed. Returns its seconds and its peak memory in megabytes.
-fn timed(directory: &Path, command: &str) -> Result<(f64, f64)> {
+pub(super) fn timed(directory: &Path, command: &str) -> Result<(f64, f64)> {
     let began = Instant::now();
     let mut shell = Command::new("sh");
     let mut process =

@@ -11,6 +11,8 @@ mod capture;
 mod cpu;
 pub mod databases;
 #[doc(hidden)]
+pub mod dataset;
+#[doc(hidden)]
 pub mod export;
 mod features;
 mod feed;

@@ -125,6 +125,12 @@ enum Command {
         #[arg(long, default_value_t = 500_000)]
         records: u64,
     },
+    /// Benchmark `twinfeed export --into` for 1,400 symbols, in a control group of 1 GB. It needs root.
+    BenchDataset {
+        /// The rows of the larger topic. The smaller one has a tenth of them.
+        #[arg(long, default_value_t = 50_000_000)]
+        rows: u64,
+    },
     /// Benchmark the recording of 1,000 symbols beside cryptofeed.
     BenchMarket {
         /// Captures of Binance's trades and book updates, with one message on each line.
@@ -182,6 +188,7 @@ fn main() -> Result<ExitCode> {
         Some(Command::BenchDatabases { rows, rounds }) => {
             bench::databases::run(rows, rounds.into()).map(|()| ExitCode::SUCCESS)
         }
+        Some(Command::BenchDataset { rows }) => bench::dataset::run(rows).map(|()| ExitCode::SUCCESS),
         Some(Command::BenchExport { records }) => bench::export::run(records).map(|()| ExitCode::SUCCESS),
         Some(Command::BenchMarket { captures, only }) => {
             bench::market::run(&captures, &only).map(|()| ExitCode::SUCCESS)

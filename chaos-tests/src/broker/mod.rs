@@ -25,6 +25,8 @@ use rdkafka::{
 
 pub use crate::deprecated::broker::*;
 pub use crate::deprecated::broker_modules::*;
+#[doc(hidden)]
+pub use crate::jars::directory as jars_directory;
 use acls::{SecureAccess, SecurePorts};
 pub use cluster::{BrokerCluster, BrokerClusterOptions};
 use process::BrokerProcess;

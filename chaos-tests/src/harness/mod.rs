@@ -26,6 +26,7 @@ mod proxy_listener;
 mod scrape;
 mod shim;
 mod streams;
+mod synthetic;
 mod tools;
 mod topic_reader;
 mod topics;
@@ -51,6 +52,8 @@ pub use process::{OLD_NODE, Process, binary, sleep_for, wait_for};
 pub use scrape::{Distribution, exposition, metric, values};
 pub use shim::build_shim;
 pub use streams::StreamId;
+#[doc(hidden)]
+pub use synthetic::{Origin, SyntheticRecording};
 pub use tools::{Feed, FeedOptions, MissingRange, Silence, Verifier, VerifierReport};
 pub use topic_reader::TopicReader;
 pub use topics::{create_topic, create_topics, delete_topic, delete_topics};

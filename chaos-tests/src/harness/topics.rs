@@ -13,8 +13,17 @@ pub fn create_topic(bootstrap: &str, topic: &str, settings: &[(&str, &str)]) -> 
 }
 
 pub fn create_topics(bootstrap: &str, topics: &[&str], settings: &[(&str, &str)]) -> Result<()> {
+    create_partitioned(bootstrap, topics, 1, settings)
+}
+
+pub(super) fn create_partitioned(
+    bootstrap: &str,
+    topics: &[&str],
+    partitions: i32,
+    settings: &[(&str, &str)],
+) -> Result<()> {
     let new = topics.iter().map(|topic| {
-        let new = NewTopic::new(topic, 1, TopicReplication::Fixed(1));
+        let new = NewTopic::new(topic, partitions, TopicReplication::Fixed(1));
         settings.iter().fold(new, |new, (key, value)| new.set(key, value))
     });
     done(wait(admin(bootstrap)?.create_topics(&new.collect::<Vec<_>>(), &AdminOptions::new()))??)

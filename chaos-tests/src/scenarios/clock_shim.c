@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #define SLICE_NS 50000000L
+#define WALL_SECONDS_MIN 1000000000L
 
 static volatile int64_t still; /* without a file, nothing moves */
 static volatile int64_t *offset = &still;
@@ -89,6 +90,8 @@ int cnd_timedwait(cnd_t *restrict condition, mtx_t *restrict mutex, const struct
 
 int pthread_cond_timedwait(pthread_cond_t *restrict condition, pthread_mutex_t *restrict mutex,
                            const struct timespec *restrict until) {
+    /* Java and Python wait by the monotonic clock, which counts from the machine's start. */
+    if (until->tv_sec < WALL_SECONDS_MIN) return real_cond_timedwait(condition, mutex, until);
     struct timespec end;
     while (slice(until, &end)) {
         int result = real_cond_timedwait(condition, mutex, &end);

@@ -79,10 +79,20 @@ fn symbols_are_subscribed_in_lists_where_the_exchange_takes_lists() {
 
 #[test]
 #[ignore = "runs in `./dev test ci`"]
-fn an_outage_leaves_room_within_the_limit_on_connections() {
+fn a_market_starts_and_returns_within_the_limit_on_connections() {
     let cluster = &TestCluster::start(3);
     let okx = Exchange::start(cluster, "okx --symbols 100 --busy-every 25 --round-trip-ms 250");
     okx.apply(cluster, &[]);
+    wait_redundant(cluster, "");
+    assert_eq!(okx.control("state")["violations"], json!([]));
+    outage(cluster, &[&okx], Duration::from_secs(10));
+    assert_eq!(okx.control("state")["violations"], json!([]));
+}
+
+#[test]
+#[ignore = "runs in `./dev test ci`"]
+fn an_outage_leaves_room_within_the_limit_on_connections() {
+    let cluster = &TestCluster::start(3);
     let kraken = Exchange::start(cluster, "kraken --symbols 12 --round-trip-ms 250 --connections 45 30");
     let keys = [
         ("twinfeed.host.connections.max", "45"),
@@ -93,10 +103,8 @@ fn an_outage_leaves_room_within_the_limit_on_connections() {
     ];
     kraken.apply(cluster, &keys);
     wait_redundant(cluster, "");
-    outage(cluster, &[&kraken, &okx], Duration::from_secs(10));
-    for exchange in [&kraken, &okx] {
-        assert_eq!(exchange.control("state")["violations"], json!([]), "{}", exchange.name);
-    }
+    outage(cluster, &[&kraken], Duration::from_secs(10));
+    assert_eq!(kraken.control("state")["violations"], json!([]));
 }
 
 /// Records a market of the real size through a kill, a reset of all connections, an outage of two minutes, and two refreshes.

@@ -1,6 +1,6 @@
 //! An imitated exchange, and the market that records it.
 
-use std::{ops::Range, time::Duration};
+use std::{ops::Range, path::Path, time::Duration};
 
 use serde_json::{Value, json};
 use twinfeed_chaos::{
@@ -110,6 +110,23 @@ impl Exchange {
         assert_eq!(audit["faults"], json!([]), "{}: {audit:#}", self.name);
         println!("{}: {audit} after {}", self.name, self.control("state")["requests"]);
         audit
+    }
+
+    /// Has the exchange check this market in a dataset, and the tables of its SQL. Returns what it has counted.
+    pub(super) fn judge_dataset(&self, cluster: &TestCluster, dataset: &Path, from_ms: u64) -> Value {
+        let command = format!("dataset?directory={}/market%3D{}&from_ms={from_ms}", dataset.display(), self.name);
+        let judged = cluster.wait("the judgement", || Some(self.control(&command)).filter(|judged| !judged.is_null()));
+        assert!(judged["faults"] == json!([]), "{}: {judged:#}", self.name);
+        println!("{}: {judged}", self.name);
+        judged
+    }
+
+    /// Exports a period with an outage as a dataset, and checks its tables.
+    pub(super) fn check_tables(&self, cluster: &TestCluster, period: &Range<u64>) {
+        let flags = format!("--into data --every 10s --tables {} --to {}", self.recipe, time(period.end));
+        export(cluster, &format!("{} {flags}", self.name), 1);
+        let judged = self.judge_dataset(cluster, &cluster.dir().join("data"), period.start);
+        assert!(judged["complete"]["trades"] != 0 && judged["known_books"] != 0, "{judged}");
     }
 }
 

@@ -97,6 +97,9 @@ fn record_binance(
     // As on the day before an outage at midnight, the filled trades were written after the period.
     let audit = exchange.audit(&cluster, &(from_ms..in_outage_ms), "jsonl.zst", 0);
     assert!(audit["missing_trades"] == 0 && audit["filled"] != 0 && audit["without_book"] == symbols, "{audit}");
+    if symbols < 100 {
+        exchange.check_tables(&cluster, &period);
+    }
     exchange.name.clone()
 }
 
@@ -148,6 +151,7 @@ fn the_other_markets_are_exact_through_kills_and_have_true_gaps_after_an_outage(
         let audit = exchange.audit(&cluster, &whole, "parquet", 1);
         assert_books_are_right(&audit);
         assert_eq!((audit["missing_trades"] == 0, audit["filled"] != 0), (has_archive, has_archive), "{audit}");
+        exchange.check_tables(&cluster, &whole);
     }
 }
 

@@ -2,6 +2,8 @@
 //! of five exchanges, which enforce their limits and compare a file with what they have sent.
 
 mod books;
+mod captures;
+mod datasets;
 mod distance;
 mod exchange;
 mod files;
@@ -10,8 +12,10 @@ mod markets;
 mod operations;
 mod probes;
 pub(crate) mod readers;
+mod record;
 mod replicas;
 mod schedule;
 mod tampering;
 mod upgrade;
+mod watcher;
 mod windows;

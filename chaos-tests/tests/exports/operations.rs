@@ -3,9 +3,15 @@
 //!
 //! `TWINFEED_SEEDS_FROM` and `TWINFEED_SEEDS` select the schedules of the long test.
 
-use rand::{SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
+use std::{fs, process::Command};
 
-use super::schedule::{EVENTS, Event, Run};
+use rand::{SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
+use twinfeed_chaos::harness::build_shim;
+
+use super::{
+    schedule::{CLOCK_SHIM, EVENTS, Event, Run, shift_s},
+    watcher::{Watcher, count_listed_fills},
+};
 use crate::providers::provider::now_ms;
 
 const VENUES: [&str; 3] = ["binance", "okx", "kraken"];
@@ -52,6 +58,33 @@ fn listings_and_delistings_spoil_no_window_and_a_deleted_connector_gives_no_fals
 }
 
 #[test]
+#[ignore = "runs in `./dev test ci`"]
+fn a_dataset_is_kept_through_kills_and_across_midnight() {
+    const DAY_S: i64 = 86_400;
+    const UNTIL_MIDNIGHT_S: i64 = 50;
+    // The test runs itself again, with a clock that Kafka, the nodes, the exchange and the export inherit.
+    if shift_s() == 0 {
+        let directory = tempfile::tempdir().unwrap();
+        let (library, offset) = (build_shim(directory.path(), CLOCK_SHIM).unwrap(), directory.path().join("offset"));
+        fs::write(&offset, (2 * DAY_S - UNTIL_MIDNIGHT_S - now_ms().cast_signed() / 1_000 % DAY_S).to_ne_bytes())
+            .unwrap();
+        let mut again = Command::new(std::env::current_exe().unwrap());
+        again.args(["operations::a_dataset_is_kept_through_kills_and_across_midnight", "--ignored", "--nocapture"]);
+        return assert!(again.env("LD_PRELOAD", library).env("CLOCK_OFFSET", offset).status().unwrap().success());
+    }
+    let midnight_ms = now_ms().next_multiple_of(DAY_S.unsigned_abs() * 1_000);
+    let mut run = Run::start("binance", StdRng::seed_from_u64(1), true, &[]);
+    let watcher = Watcher::start(&run, 1);
+    [Event::Outage, Event::Listing, Event::NodeRestart].into_iter().for_each(|event| run.happen(event));
+    run.cluster.wait_until("midnight", || now_ms() > midnight_ms);
+    run.happen(Event::Outage);
+    run.cluster.wait_until("the end of a part", || now_ms() > midnight_ms + 10_000);
+    let printed = watcher.judge(&run);
+    assert_eq!(printed.matches("trades complete, books ").count(), 2, "{printed}");
+    assert!(count_listed_fills(&run) > 0);
+}
+
+#[test]
 #[ignore = "takes about five minutes for each schedule"]
 fn a_whole_market_under_random_schedules_has_only_true_verdicts() {
     let number = |name: &str, default: u64| std::env::var(name).map_or(default, |text| text.parse().unwrap());
@@ -64,8 +97,10 @@ fn a_whole_market_under_random_schedules_has_only_true_verdicts() {
         // A schedule has no event twice, and so a wider mix.
         let events = Vec::from_iter(events.choose_multiple(&mut random, if is_ordinary { 8 } else { 10 }).copied());
         let mut run = Run::start(venue, random, is_ordinary, &events);
+        let watcher = Watcher::start(&run, seed);
         events.into_iter().for_each(|event| run.happen(event));
         run.correct_clocks();
+        watcher.judge(&run);
         run.judge(125);
     }
 }

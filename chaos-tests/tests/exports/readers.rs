@@ -1,21 +1,27 @@
 //! Runs `twinfeed export`, and the programs that read its files.
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     process::Command,
-    time::{Duration, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use serde_json::Value;
 use twinfeed_chaos::{cache, harness::binary, testing::TestCluster};
 
-const PACKAGES: [&str; 4] = ["aiohttp==3.14.5", "duckdb==2.0.1", "duckdb-cli==2.0.1", "pyarrow==27.0.0"];
+const PACKAGES: [&str; 5] =
+    ["aiohttp==3.14.5", "duckdb==2.0.1", "duckdb-cli==2.0.1", "polars==2.2.0", "pyarrow==27.0.0"];
 
 /// Returns the directory of the Python packages. Their programs are in its `bin`.
 pub(crate) fn packages() -> PathBuf {
-    let directory = cache::filled(&PACKAGES.join("+"), |directory| {
+    installed(&PACKAGES)
+}
+
+pub(super) fn installed(packages: &[&str]) -> PathBuf {
+    let directory = cache::filled(&packages.join("+"), |directory| {
         let mut pip = Command::new("python3");
-        cache::run(pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory).args(PACKAGES))
+        cache::run(pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory).args(packages))
     });
     directory.unwrap()
 }
@@ -64,6 +70,22 @@ pub(crate) fn export(cluster: &TestCluster, arguments: &str, code: i32) -> Strin
 #[track_caller]
 pub(crate) fn rows(cluster: &TestCluster, file: &str) -> Vec<Value> {
     serde_json::from_str(&expect_code(python("read.py").arg(cluster.dir().join(file)), 0)).unwrap()
+}
+
+/// Returns the result of a query on a market's directory in a dataset, with each value as text.
+#[track_caller]
+pub(super) fn query(market: &Path, sql: &str) -> Value {
+    serde_json::from_str(&expect_code(python("dataset.py").arg("query").arg(market).arg(sql), 0)).unwrap()
+}
+
+/// Returns each file below a directory, with the time of its last change.
+pub(super) fn files(directory: &Path) -> BTreeMap<PathBuf, SystemTime> {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let own = |path: PathBuf| match path.metadata() {
+        Ok(file) if file.is_file() => [(path, file.modified().unwrap())].into(),
+        _ => files(&path),
+    };
+    entries.flat_map(|entry| own(entry.path())).collect()
 }
 
 /// Waits until some time is known to be complete. A subscription counts only some seconds after it was made.

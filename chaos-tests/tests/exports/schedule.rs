@@ -20,7 +20,7 @@ use crate::providers::provider::now_ms;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const PER_CONNECTION: &str = "twinfeed.market.symbols.per.connection";
-const CLOCK_SHIM: &str = include_str!("../../src/scenarios/clock_shim.c");
+pub(super) const CLOCK_SHIM: &str = include_str!("../../src/scenarios/clock_shim.c");
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Event {
@@ -111,6 +111,11 @@ pub(super) struct Run {
     broker: Option<Broker>,
 }
 
+/// Returns the seconds by which this process and all its children are ahead of the machine's clock.
+pub(super) fn shift_s() -> i64 {
+    std::env::var("CLOCK_OFFSET").map_or(0, |path| i64::from_ne_bytes(fs::read(path).unwrap().try_into().unwrap()))
+}
+
 fn start_nodes(bootstrap: &str, clocks: &TempDir) -> TestCluster {
     let library = build_shim(clocks.path(), CLOCK_SHIM).unwrap().display().to_string();
     let offsets = clocks.path().join("{node}").display().to_string();
@@ -122,9 +127,9 @@ fn start_nodes(bootstrap: &str, clocks: &TempDir) -> TestCluster {
 impl Run {
     pub(super) fn start(venue: &str, random: StdRng, is_ordinary: bool, events: &[Event]) -> Self {
         let own_broker = || Broker::start_with(&BrokerOptions::default(), "", None).unwrap();
-        let broker = events.contains(&Event::HangingBroker).then(own_broker);
+        let broker = (events.contains(&Event::HangingBroker) || shift_s() != 0).then(own_broker);
         let clocks = tempfile::tempdir().unwrap();
-        NODES.iter().for_each(|node| fs::write(clocks.path().join(node), 0_i64.to_ne_bytes()).unwrap());
+        NODES.iter().for_each(|node| fs::write(clocks.path().join(node), shift_s().to_ne_bytes()).unwrap());
         let cluster = start_nodes(broker.as_ref().unwrap_or_else(|| Broker::shared()).bootstrap(), &clocks);
         // A schedule has the faults of a year within minutes, and a restore starts nodes that know of no earlier connection.
         let exchange = Exchange::start(&cluster, &format!("{venue} --symbols 4 --busy-every 2 --connections 100 1"));
@@ -382,7 +387,7 @@ impl Run {
     fn set_clock(&self, node: &str, ahead_s: i64) {
         println!("the clock of {node} is {ahead_s} s ahead");
         let file = fs::File::options().write(true).open(self.clocks.path().join(node)).unwrap();
-        file.write_all_at(&ahead_s.to_ne_bytes(), 0).unwrap();
+        file.write_all_at(&(shift_s() + ahead_s).to_ne_bytes(), 0).unwrap();
     }
 
     pub(super) fn correct_clocks(&self) {

@@ -76,9 +76,15 @@ pub(super) fn remove_share(bootstrap: &str, topic: &str, partition: i32, share: 
 
 /// Sets the largest batch that the checkpoint topic accepts. Returns false if the topic does not exist.
 pub(super) fn limit_batches(bootstrap: &str, topic: &str, bytes: &str) -> bool {
+    let settings =
+        [("max.message.bytes", bytes), ("cleanup.policy", "compact"), ("message.timestamp.type", "LogAppendTime")];
+    configure(bootstrap, topic, &settings)
+}
+
+/// Gives a topic these settings, and resets all others. Returns false if the topic does not exist.
+pub(super) fn configure(bootstrap: &str, topic: &str, settings: &[(&str, &str)]) -> bool {
     let admin: AdminClient<DefaultClientContext> = client(bootstrap).create().unwrap();
-    // The call resets the settings that it does not name.
-    let config = AlterConfig::new(ResourceSpecifier::Topic(topic)).set("max.message.bytes", bytes);
-    let config = config.set("cleanup.policy", "compact").set("message.timestamp.type", "LogAppendTime");
+    let config =
+        settings.iter().fold(AlterConfig::new(ResourceSpecifier::Topic(topic)), |it, (key, value)| it.set(key, value));
     wait(admin.alter_configs([&config], &AdminOptions::new())).unwrap().iter().all(Result::is_ok)
 }

@@ -121,6 +121,16 @@ backup:
   # The number of backups that are kept.
   keep: 48
 
+# A Deployment that keeps a dataset (docs/datasets.md) on an existing PersistentVolumeClaim, if `claimName` is set.
+export:
+  claimName: ""
+  # Markets or connectors. * matches any text.
+  names: ["*"]
+  # Further flags of `twinfeed export`, such as ["--every", "10m"].
+  args: []
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+
 # After the loss of a majority: `pod` stops all nodes and shows the plan for that pod's volume, and `confirm` carries it out.
 recovery:
   pod: ""

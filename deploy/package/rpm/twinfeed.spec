@@ -43,7 +43,7 @@ fi
 %preun
 [ "$1" -eq 0 ] || exit 0
 systemctl --quiet --no-reload disable twinfeed.service 2>/dev/null || :
-[ ! -d /run/systemd/system ] || systemctl stop twinfeed.service || :
+[ ! -d /run/systemd/system ] || systemctl stop twinfeed.service 'twinfeed-export@*.service' || :
 
 %postun
 [ "$1" -eq 0 ] || exit 0
@@ -57,6 +57,7 @@ fi
 /usr/bin/twinfeed
 /usr/bin/wsctl
 /usr/lib/systemd/system/twinfeed.service
+/usr/lib/systemd/system/twinfeed-export@.service
 /usr/share/bash-completion/completions/*
 /usr/share/fish/vendor_completions.d/*
 /usr/share/zsh/site-functions/*

@@ -1,32 +1,53 @@
 //! The arguments of `twinfeed export`.
 
 use std::{
+    ops::Range,
     path::PathBuf,
     time::{Duration, SystemTime},
 };
 
 use anyhow::{Result, ensure};
-use twinfeed_kafka::verdict::MessageKind;
+use twinfeed_kafka::verdict::{MessageKind, Question};
 use twinfeed_model::message_match::Pointer;
+
+use super::{layout::Layout, tables};
 
 const DAY_MS: u64 = 86_400_000;
 
 const EXAMPLES: &str = "\
-The exit code is 0 if the period is complete, 1 if the file is written but may lack messages, and 2 if no file is written.
+The exit code is 0 if the period is complete, 1 if the file is written but may lack messages, and 2 if no file is written. With --into, it is 0 \
+if all parts are complete, 1 if something is missing, and 2 if the command has failed.
 
 Examples:
+  twinfeed export binance-spot --bootstrap 10.0.0.11:9092 --into data    # exit 2 if it was not recorded
   twinfeed export binance-spot --bootstrap 10.0.0.11:9092 --date yesterday -o spot.parquet    # exit 2 if it was not recorded";
 
 /// Arguments of `twinfeed export`.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Args {
     /// Names of markets, their definitions, or connectors; * matches any text
-    #[arg(value_name = "NAME", required = true)]
+    #[arg(value_name = "NAME", required_unless_present = "verify")]
     pub(super) names: Vec<String>,
-    /// File to write, whose name ends in .parquet, .jsonl or .jsonl.zst. Its manifest is FILE.manifest.json
-    #[arg(short, long, value_name = "FILE", required_unless_present = "follow")]
+    /// File to write, whose name ends in .parquet, .jsonl or .jsonl.zst. Its manifest is FILE.manifest.json. With -, JSON Lines go
+    /// to standard output
+    #[arg(short, long, value_name = "FILE", required_unless_present_any = ["follow", "into"])]
     pub(super) output: Option<PathBuf>,
+    /// Directory of a dataset. Writes each finished part that it lacks, and again those that have improved
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["output", "follow", "books", "force"])]
+    pub(super) into: Option<PathBuf>,
+    /// With --into: length of a part, such as 10m or 1d. Default: that of the dataset, or 1h
+    #[arg(long, value_name = "DURATION", requires = "into", value_parser = Layout::parse)]
+    pub(super) every: Option<Layout>,
+    /// With --into: keep the dataset up to date until interrupted, and wait while Kafka is down
+    #[arg(long, requires = "into", conflicts_with_all = ["date", "to"])]
+    pub(super) watch: bool,
+    /// With --into: check the dataset's checksums and verdicts, without Kafka
+    #[arg(long, requires = "into", conflicts_with_all = ["watch", "every", "tables", "symbols", "kinds"])]
+    pub(super) verify: bool,
+    /// With --into: the recipe whose SQL tables fit the messages. Default: the recipe that has the market's name
+    #[arg(long, value_name = "RECIPE", requires = "into", value_parser = tables::recipes())]
+    pub(super) tables: Option<String>,
     /// A day in UTC, such as 2026-01-05, yesterday or today
     #[arg(long, value_parser = day, conflicts_with_all = ["from", "to"])]
     date: Option<u64>,
@@ -93,6 +114,10 @@ impl Args {
         let to_ms = self.date.map(|start_ms| start_ms + DAY_MS).or(self.to).unwrap_or(now_ms);
         ensure!(from_ms < Some(to_ms.min(now_ms)), "the period must begin in the past, and before it ends");
         Ok((from_ms, to_ms))
+    }
+
+    pub(super) fn question(&self, window: Range<u64>, now_ms: u64) -> Question {
+        Question { window, now_ms, symbols: self.symbols.clone(), kinds: self.kinds.clone(), ..Question::default() }
     }
 
     pub(super) fn wants_kind(&self, kind: MessageKind) -> bool {

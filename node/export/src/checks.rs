@@ -10,10 +10,10 @@ use std::{
 use twinfeed_kafka::{kafka::record::Stamp, verdict::StreamEvidence};
 use twinfeed_writer::{
     completeness::GapCause,
-    history::{Checkpoint, Intervals},
+    history::{Checkpoint, GapRecord, Intervals},
 };
 
-use super::{row::Time, stream::Number, topics::Offsets};
+use super::{ranges::Ranges, row::Time, stream::Number};
 
 /// The times of neighbouring records, or of neighbouring numbers, may go back by this much.
 const DISORDER_MS: u64 = 2_000;
@@ -57,12 +57,19 @@ impl RecordCheck {
         }
     }
 
-    /// Returns how the records contradict the evidence about a period. They have been read from `starts` on.
+    /// Notes that the next record of a partition, or of every partition, does not follow the last one that was taken.
+    pub(super) fn skip(&mut self, partition: Option<i32>) {
+        self.last.retain(|known, _| partition.is_some_and(|partition| *known != partition));
+    }
+
+    /// Returns how the records at the offsets `read` contradict the evidence about a period. `has_skipped` says whether those leave
+    /// out later records.
     pub(super) fn contradiction(
         &self,
         evidence: &StreamEvidence,
         period: &Range<u64>,
-        starts: &Offsets,
+        read: &Ranges,
+        has_skipped: bool,
     ) -> Option<String> {
         if let Some(at_ms) = self.repeated_ms {
             return Some(format!("the topic has a record of {} twice", Time::ms(at_ms)));
@@ -79,7 +86,8 @@ impl RecordCheck {
         let mut missing = self.expected.iter().filter(|(epoch, sequence, _)| !is_seen(*epoch, *sequence));
         let explained: Vec<u64> = missing.clone().map(|(epoch, ..)| *epoch).collect();
         // A filled record of the period can lie anywhere after it.
-        let filled = || gaps().filter(|gap| gap.written > 0 && gap.to_ms > period.start);
+        let is_read = |gap: &&GapRecord| gap.to_ms > period.start && (!has_skipped || gap.from_ms < period.end);
+        let filled = || gaps().filter(is_read).filter(|gap| gap.written > 0);
         let lacks_filled =
             filled().any(|gap| gap.from_ms < period.end) && self.filled < filled().map(|gap| gap.written).sum::<u64>();
         let concerns_period =
@@ -102,16 +110,16 @@ impl RecordCheck {
             let is_in_period = |it: &Checkpoint| it.complete.within(period.clone()).next().is_some();
             let is_read = |it: &Checkpoint| {
                 let mut partitions =
-                    it.end_offsets.iter().flat_map(|(topic, ends)| ends.keys().map(move |it| (topic, it)));
-                partitions.all(|(topic, partition)| {
+                    it.end_offsets.iter().flat_map(|(topic, ends)| ends.iter().map(move |it| (topic, it)));
+                partitions.all(|(topic, (partition, end))| {
                     let own = first.start_offsets.get(topic).and_then(|it| it.get(partition)).copied().unwrap_or(0);
-                    starts.get(&(topic.clone(), *partition)).is_some_and(|start| *start <= own)
+                    read.covers(topic, *partition, own..*end)
                 })
             };
-            let (read, counted) =
+            let (found, counted) =
                 (self.counts.get(&first.epoch).copied().unwrap_or(0), parts().map(|it| it.records).sum::<u64>());
-            (read < counted && parts().any(is_in_period) && parts().all(is_read))
-                .then(|| format!("the topic has {read} of the {counted} records of epoch {}", first.epoch))
+            (found < counted && parts().any(is_in_period) && parts().all(is_read))
+                .then(|| format!("the topic has {found} of the {counted} records of epoch {}", first.epoch))
         })
     }
 }

@@ -18,7 +18,7 @@ use super::row::Line;
 const COLUMNS: &str = "
     optional binary symbol (STRING);
     required binary kind (STRING);
-    optional int64 event_time (TIMESTAMP(MILLIS, true));
+    optional int64 event_time (TIMESTAMP(MICROS, true));
     required int64 receive_time (TIMESTAMP(MICROS, true));
     required boolean after_gap;
     required binary connector (STRING);
@@ -107,7 +107,7 @@ impl<W: Write + Send> ParquetWriter<W> {
         let (group, row, (text, base64)) = (&mut *self.group, line.row, line.payload());
         group.symbol.push_name(line.symbol);
         group.kind.push_name(row.kind.name());
-        group.event_time.push(row.event_ms.map(u64::cast_signed));
+        group.event_time.push(row.event_us.map(u64::cast_signed));
         group.receive_time.push(Some(row.received_us.cast_signed()));
         group.after_gap.push(Some(line.is_after_gap));
         group.connector.push_name(line.connector);

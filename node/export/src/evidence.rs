@@ -17,6 +17,7 @@ use twinfeed_writer::history::{Intervals, TopicOffsets};
 use super::{
     Args,
     catalog::CheckpointTopics,
+    ranges::{self, Ranges},
     stream::Stream,
     topics::{Offsets, Topics},
 };
@@ -29,6 +30,29 @@ pub(super) struct Evidence {
     pub(super) streams: Vec<Stream>,
     /// For each of those. It reaches until now, because a later gap's fill may concern the period.
     pub(super) of_streams: Vec<StreamEvidence>,
+}
+
+impl Evidence {
+    /// Returns the evidence of the streams that have existed in a shorter period.
+    pub(super) fn within(&self, period: &Range<u64>, args: &Args) -> Option<Self> {
+        let scope = self.scope.clone().within(period, &args.symbols).ok()?;
+        let of = |id: u64| self.of_streams.iter().find(|it| it.stream.id == id).cloned();
+        let of_streams = scope.streams.iter().map(|it| of(it.id)).collect::<Option<_>>()?;
+        Some(Self {
+            streams: scope.streams.iter().map(|it| Stream::new(it.clone(), args)).collect(),
+            scope,
+            of_streams,
+        })
+    }
+
+    /// Returns the offsets before `ends` at which each stream may have written rows of a period late.
+    pub(super) fn late(&self, period: &Range<u64>, args: &Args, ends: &Offsets, now_ms: u64) -> Vec<Ranges> {
+        let trusts_times = |it: &StreamEvidence| {
+            let is_alike = it.stream.revisions.iter().all(|own| own.time_fields == it.stream.latest.time_fields);
+            is_alike && args.time_field.is_none()
+        };
+        self.of_streams.iter().map(|it| ranges::late(it, period, trusts_times(it), ends, now_ms)).collect()
+    }
 }
 
 /// Examines the streams from `since_ms` on. It waits for a while if the end of the period is too recent to be known.

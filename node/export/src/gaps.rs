@@ -78,6 +78,8 @@ pub(super) struct Continuity<'a> {
     ahead: Vec<&'a CoverageRow>,
     /// The time of its last row.
     last_ms: Option<u64>,
+    /// Its rows continue those of an earlier file.
+    is_continued: bool,
     invalid_since_ms: Option<u64>,
     invalid: Intervals,
 }
@@ -88,7 +90,14 @@ impl<'a> Continuity<'a> {
         let repaired = PeriodState::Gap { cause: GapCause::MissingNumbers, is_filled: true };
         let mut ahead: Vec<_> = gaps.into_iter().filter(|gap| gap.state != repaired && concerns(gap, symbol)).collect();
         ahead.sort_by_key(|gap| std::cmp::Reverse(gap.from_ms));
-        Self { ahead, last_ms: None, invalid_since_ms: Some(0), invalid: Intervals::default() }
+        Self { ahead, last_ms: None, is_continued: false, invalid_since_ms: Some(0), invalid: Intervals::default() }
+    }
+
+    /// Lets the first row report a gap too, as a part of a dataset must. `earlier` is the last row since `since_ms` that
+    /// precedes the period.
+    pub(super) fn continue_from(&mut self, earlier: Option<&Row>, since_ms: u64) {
+        self.ahead.retain(|gap| gap.to_ms >= since_ms && earlier.is_none_or(|row| !follows(row, gap)));
+        self.is_continued = true;
     }
 
     /// Takes the next row, and returns whether messages may be missing between it and the last one that is not filled.
@@ -110,7 +119,7 @@ impl<'a> Continuity<'a> {
             let later_ms = self.last_ms.filter(|last_ms| *last_ms > row.at_ms + CLOCKS_APART_MS);
             self.invalid.add(since_ms..later_ms.map_or(row.at_ms, |last_ms| last_ms + 1));
         }
-        self.last_ms.replace(row.at_ms).is_some() && is_after_gap
+        (self.last_ms.replace(row.at_ms).is_some() || self.is_continued) && is_after_gap
     }
 
     pub(super) fn has_book(&self) -> bool {

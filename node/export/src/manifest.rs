@@ -22,6 +22,9 @@ pub(super) struct Manifest<'a> {
     #[serde(flatten)]
     pub(super) overall: Completeness,
     pub(super) kinds: BTreeMap<&'static str, Completeness>,
+    /// Only in a dataset: a hash that changes when the evidence about the period does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) evidence: Option<String>,
     pub(super) file: FileFacts,
     pub(super) rows: Counts,
     pub(super) connectors: Vec<Connector<'a>>,
@@ -29,7 +32,8 @@ pub(super) struct Manifest<'a> {
     pub(super) symbols: BTreeMap<String, Symbol>,
 }
 
-#[derive(Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Completeness {
     pub(super) complete: bool,
     /// A fill or further evidence may still solve a problem.
@@ -37,13 +41,28 @@ pub(super) struct Completeness {
     pub(super) problems: Vec<String>,
 }
 
-/// What is needed of the manifest of a file that is to be replaced.
+impl Manifest<'_> {
+    pub(super) fn text(&self) -> serde_json::Result<String> {
+        Ok(serde_json::to_string_pretty(self)? + "\n")
+    }
+}
+
+/// What is needed of the manifest of an existing file.
 #[derive(Deserialize)]
 pub(super) struct FormerManifest {
     pub(super) names: Vec<String>,
     from: String,
     to: String,
     pub(super) complete: bool,
+    #[serde(default)]
+    can_improve: bool,
+    #[serde(default)]
+    problems: Vec<String>,
+    #[serde(default)]
+    pub(super) kinds: BTreeMap<String, Completeness>,
+    pub(super) evidence: Option<String>,
+    #[serde(default)]
+    pub(super) file: FileFacts,
     pub(super) rows: Counts,
     pub(super) symbols: BTreeMap<String, FormerSymbol>,
 }
@@ -54,6 +73,10 @@ pub(super) struct FormerSymbol {
 }
 
 impl FormerManifest {
+    pub(super) fn overall(&self) -> Completeness {
+        Completeness { complete: self.complete, can_improve: self.can_improve, problems: self.problems.clone() }
+    }
+
     pub(super) fn bounds_ms(&self) -> Range<u64> {
         let unix_ms = |text: &str| text.parse::<Timestamp>().ok()?.as_millisecond().try_into().ok();
         unix_ms(&self.from).unwrap_or(0)..unix_ms(&self.to).unwrap_or(u64::MAX)
@@ -78,7 +101,7 @@ impl From<Range<u64>> for Period {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileFacts {
     pub(super) name: String,
     pub(super) bytes: u64,
@@ -88,7 +111,7 @@ pub(super) struct FileFacts {
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Counts {
     pub(super) total: u64,
-    live: u64,
+    pub(super) live: u64,
     pub(super) filled: u64,
     snapshot: u64,
 }

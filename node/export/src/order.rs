@@ -55,7 +55,7 @@ impl<'a> Series<'a> {
             (None, _) => false,
             (_, None) => true,
             (Some((filled, _)), Some(live))
-                if is_dated(filled) && is_dated(live) && filled.at_ms.abs_diff(live.at_ms) > NEAR_MS =>
+                if filled.is_dated() && live.is_dated() && filled.at_ms.abs_diff(live.at_ms) > NEAR_MS =>
             {
                 self.last_numbers.clear();
                 filled.at_ms < live.at_ms
@@ -91,15 +91,11 @@ impl<'a> Series<'a> {
                 _ => {}
             }
         }
-        if is_dated(filled) && is_dated(live) && filled.at_ms != live.at_ms {
+        if filled.is_dated() && live.is_dated() && filled.at_ms != live.at_ms {
             return filled.at_ms < live.at_ms;
         }
         follows_gap.unwrap_or(filled.at_ms + NEAR_MS < live.at_ms)
     }
-}
-
-fn is_dated(row: &Row) -> bool {
-    row.event_ms == Some(row.at_ms)
 }
 
 #[cfg(test)]

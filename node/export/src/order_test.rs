@@ -40,7 +40,7 @@ fn row(kind: Kind, sequence: u64, message: &str, event_ms: Option<u64>, received
         order: (1, sequence),
         fingerprint: xxhash_rust::xxh3::xxh3_64(message.as_bytes()),
         received_us: received_ms * 1_000,
-        event_ms,
+        event_us: event_ms.map(|ms| ms * 1_000),
         at_ms: event_ms.unwrap_or(received_ms),
         payload,
     }

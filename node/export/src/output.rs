@@ -18,6 +18,7 @@ use super::{
 };
 
 const BUFFER_BYTES: usize = 256 * 1024;
+pub(super) const HIDDEN_PREFIX: &str = ".twinfeed-export-";
 
 #[derive(Clone, Copy)]
 enum Format {
@@ -40,7 +41,7 @@ impl Destination {
         let formats =
             [(".parquet", Format::Parquet), (".jsonl", Format::Lines), (".jsonl.zst", Format::CompressedLines)];
         let format = formats.into_iter().find(|(ending, _)| name.to_lowercase().ends_with(ending));
-        let (_, format) = format.context("the name of the file must end in .parquet, .jsonl or .jsonl.zst")?;
+        let (_, format) = format.with_context(|| unknown_format(path))?;
         ensure!(!path.is_dir(), "{} is a directory", path.display());
         ensure!(replaces || !path.exists(), "{} exists; replace it with --force", path.display());
         let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new(".")).to_owned();
@@ -52,21 +53,12 @@ impl Destination {
     }
 
     /// Returns a file without a name, which cannot outlast the process.
-    pub(super) fn scratch_file(&self) -> Result<File> {
-        tempfile::tempfile_in(&self.directory).with_context(|| self.failure())
-    }
-
-    fn hidden_file(&self) -> io::Result<NamedTempFile> {
-        let mut builder = tempfile::Builder::new();
-        builder
-            .prefix(".twinfeed-export-")
-            .suffix(".partial")
-            .permissions(Permissions::from_mode(0o666))
-            .tempfile_in(&self.directory)
+    pub(super) fn scratch_file(&self) -> io::Result<File> {
+        tempfile::tempfile_in(&self.directory)
     }
 
     pub(super) fn begin(&self, leads_in: bool) -> Result<Output> {
-        let file = HashedFile { file: self.hidden_file()?, hash: digest::Context::new(&digest::SHA256) };
+        let file = HashedFile { file: hidden_file(&self.directory)?, hash: digest::Context::new(&digest::SHA256) };
         Ok(match self.format {
             Format::Parquet => Output::Parquet(Box::new(ParquetWriter::new(file, leads_in)?)),
             Format::Lines => Output::Lines(BufWriter::with_capacity(BUFFER_BYTES, file)),
@@ -84,8 +76,7 @@ impl Destination {
             Output::CompressedLines(writer) => writer.into_inner().map_err(IntoInnerError::into_error)?.finish()?,
         };
         file.as_file().sync_all()?;
-        let sha256 = hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-        let facts = FileFacts { name: self.name.clone(), bytes: file.as_file().metadata()?.len(), sha256 };
+        let facts = FileFacts { name: self.name.clone(), bytes: file.as_file().metadata()?.len(), sha256: hex(hash) };
         Ok((file, facts))
     }
 
@@ -101,9 +92,7 @@ impl Destination {
 
     /// Names both files. At no moment does a manifest describe another file than the one beside it.
     pub(super) fn publish(&self, data: NamedTempFile, manifest: &Manifest<'_>) -> Result<()> {
-        let mut file = self.hidden_file()?;
-        file.write_all((serde_json::to_string_pretty(manifest)? + "\n").as_bytes())?;
-        file.as_file().sync_all()?;
+        let file = hidden_text(&self.directory, &manifest.text()?)?;
         let (path, manifest_path) = (self.directory.join(&self.name), self.manifest_path());
         ensure!(self.replaces || !path.exists(), "another program has created {} meanwhile", self.name);
         if manifest_path.exists() {
@@ -113,6 +102,38 @@ impl Destination {
         file.persist(manifest_path).map_err(|it| it.error)?;
         Ok(File::open(&self.directory)?.sync_all()?)
     }
+}
+
+/// Returns a file that is removed unless it gets another name.
+fn hidden_file(directory: &Path) -> io::Result<NamedTempFile> {
+    let mut builder = tempfile::Builder::new();
+    builder.prefix(HIDDEN_PREFIX).suffix(".partial").permissions(Permissions::from_mode(0o666)).tempfile_in(directory)
+}
+
+/// Returns such a file with a text that is on the disk.
+pub(super) fn hidden_text(directory: &Path, text: &str) -> io::Result<NamedTempFile> {
+    let file = hidden_file(directory)?;
+    file.as_file().write_all(text.as_bytes())?;
+    file.as_file().sync_all()?;
+    Ok(file)
+}
+
+pub(super) fn hex(hash: digest::Context) -> String {
+    hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn unknown_format(path: &Path) -> String {
+    let refusal = "the name of the file must end in .parquet, .jsonl or .jsonl.zst";
+    if path.extension().is_none_or(|extension| !extension.eq_ignore_ascii_case("csv")) {
+        return refusal.to_owned();
+    }
+    let parquet = path.with_extension("parquet");
+    let [from, to] = [&parquet, path].map(|path| path.display().to_string().replace('\'', "''"));
+    format!(
+        "{refusal}. For CSV, export to {}, and then run this in DuckDB:\n  COPY (FROM '{from}') TO '{to}';\n\
+         For trades and books in columns, export with --into, and copy its views `trades` and `incremental_book_L2`",
+        parquet.display()
+    )
 }
 
 pub(super) enum Output {

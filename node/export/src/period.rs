@@ -1,52 +1,63 @@
-//! Exports one period to a file. Everything here blocks.
+//! Turns one period of the topics into rows, and gives the verdict on them. Everything here blocks.
 //!
-//! The order of the steps makes the verdict hold for the file. The first offsets are fixed before the evidence is gathered, so a
+//! The order of the steps makes the verdict hold for the rows. The first offsets are fixed before the evidence is gathered, so a
 //! record that retention removes later fails the read. The last offsets are fixed after it, so they include every finished fill.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    io::{self, Write as _},
-    path::Path,
+    fs::File,
+    io,
+    ops::Range,
 };
 
 use anyhow::{Context as _, Result};
-use rdkafka::Message as _;
+use rdkafka::{Message as _, message::BorrowedMessage};
 use twinfeed_kafka::{
-    checkpoints::CoverageRow,
+    checkpoints::{CoverageRow, UnknownReason},
     kafka::record::complete_through_ms,
-    verdict::{MessageKind, Question, Verdict, judge},
+    verdict::{Lack, MessageKind, Question, Verdict, judge},
 };
 use twinfeed_runtime::clock::wall_ms;
 use twinfeed_writer::history::Intervals;
 
 use super::{
     Args,
-    catalog::CheckpointTopics,
     checks::RecordCheck,
     evidence::{self, Evidence},
     gaps::{Continuity, FirstRecords, absences, is_gap},
-    manifest::{self, Counts, Manifest},
+    manifest::{self, Counts, FileFacts, Manifest},
     merge::{Merge, MergedRow, Source},
     order::Series,
-    output::Destination,
     pipe::{self, Pipe},
     progress::Progress,
+    ranges::{Ranges, TIMELY_MS},
     report::{self, Report},
     row::{Kind, Line, Row, Time},
     selection::Selection,
     spool::Spool,
-    start::{self, Start},
+    start::Start,
     stream::{MARGIN_MS, Stream},
-    topics::{Offsets, Topics, distance, stamp_of},
+    topics::{Offsets, Topics, stamp_of},
 };
 
-struct Export<'a> {
-    args: &'a Args,
-    topics: &'a Topics,
-    destination: Destination,
-    evidence: Evidence,
-    /// The period, and what the rows show about the venue's clock.
-    question: Question,
+pub(super) struct Export<'a> {
+    pub(super) args: &'a Args,
+    pub(super) topics: &'a Topics,
+    pub(super) evidence: &'a Evidence,
+    pub(super) question: Question,
+    /// The ends of the partitions, from after the evidence was gathered.
+    pub(super) ends: &'a Offsets,
+    /// The period follows the creation of its connectors closely, and the time until their subscriptions took effect does not count.
+    pub(super) excuses_start: bool,
+    /// What to say if a write fails.
+    pub(super) failure: String,
+}
+
+/// What an export has written.
+pub(super) struct Exported<'a> {
+    pub(super) report: Report<'a>,
+    pub(super) rows: Counts,
+    pub(super) symbols: BTreeMap<String, manifest::Symbol>,
 }
 
 /// A row on its way to the spool.
@@ -60,98 +71,92 @@ struct ReadRow {
 /// What reading the topics has found.
 struct Reading {
     rows: u64,
-    /// The gaps of each stream until now.
+    /// The gaps of each stream until now, and its symbols' last rows before the period.
     gaps: Vec<Vec<CoverageRow>>,
+    earlier: Vec<HashMap<String, Row>>,
     /// The least time by which a live row of the period was received after its own time.
     delay_ms_min: Option<i64>,
 }
 
-/// Returns whether the period is complete.
-pub(super) fn export(args: &Args, path: &Path, topics: &Topics) -> Result<bool> {
-    let now_ms = wall_ms();
-    let (from_ms, to_ms) = args.bounds_ms(now_ms)?;
-    let destination = Destination::new(path, args.force)?;
-    let mut spool = Spool::new(destination.scratch_file()?)?;
-    let mut catalog = CheckpointTopics::default();
-    catalog.update(topics, args.cluster.as_deref(), |_, _, _| {})?;
-    let period = from_ms.map_or_else(|| catalog.named(args).map(|scope| scope.start_ms(to_ms)), Ok)?..to_ms;
-    let (symbols, kinds, is_from_start) = (args.symbols.clone(), args.kinds.clone(), from_ms.is_none());
-    let question = Question { window: period.clone(), now_ms, symbols, kinds, is_from_start, ..Question::default() };
-
-    let mut start = start::find(args, topics, &catalog, &period)?;
-    let progress = Progress::begin("Checking the coverage", 0, args.quiet);
-    let evidence = evidence::gather(args, topics, &mut catalog, start.at_ms, &question)?;
-    for (partition, first) in topics.starts(|topic| evidence.of_streams.iter().any(|it| it.topics.contains(topic)))? {
-        start.offsets.entry(partition).or_insert(first);
-    }
-    let ends = topics.settled_ends(&start.offsets)?;
-    drop((progress, catalog));
-
-    let export = Export { args, topics, destination, evidence, question };
-    let Export { destination, evidence: Evidence { scope, streams, of_streams }, .. } = &export;
-    let mut report = Report::new(args, to_ms > now_ms);
-    let add = |ReadRow { symbol, source, row }| {
-        let number = (row.kind == Kind::Filled).then(|| streams[source.0].number(&row)).flatten();
-        spool.add(&symbol, source, &row, number).with_context(|| destination.failure())
-    };
-    let reading = pipe::run(add, |rows| export.read(start, &ends, rows, &mut report))?;
-    let delay_ms = reading.delay_ms_min.unwrap_or(0);
-    // A connector with a field for the time has dated its gaps back by the venue's delay already.
-    let behind_ms = args.time_field.as_ref().map_or(0, |_| delay_ms.max(0).unsigned_abs());
-    let question =
-        Question { ahead_ms: delay_ms.min(0).unsigned_abs(), behind_ms, now_ms: wall_ms(), ..export.question.clone() };
-    let verdict = judge(scope, of_streams, &question);
-    report.add_verdict(&verdict, of_streams);
-
-    let mut output = destination.begin(args.books).with_context(|| destination.failure())?;
-    let write = |(symbol, MergedRow { stream, is_after_gap, row }): (String, MergedRow)| {
-        let is_before_period = args.books.then_some(!is_from_start && row.at_ms < period.start);
-        let line = Line {
-            symbol: &symbol,
-            connector: &streams[stream].latest.connector,
-            is_after_gap,
-            is_before_period,
-            row: &row,
-        };
-        output.write(&line).with_context(|| destination.failure())
-    };
-    let (rows, symbols) = pipe::run(write, |rows| export.write(&mut spool, &reading, &verdict, rows, &mut report))?;
-    // Its space is needed no longer.
-    drop(spool);
-    let (data, file) = destination.finish(output).with_context(|| destination.failure())?;
-    let manifest = Manifest {
-        version: 1,
-        names: &args.names,
-        period: period.clone().into(),
-        exported: Time::ms(now_ms),
-        overall: report.overall(),
-        kinds: report.kinds(),
-        connectors: of_streams.iter().map(|it| manifest::Connector::of(it, &period)).collect(),
-        file,
-        rows,
-        symbols,
-    };
-    if let Some(former) = destination.existing().filter(|_| !args.allow_loss) {
-        report::protect(former.as_ref(), &manifest, args, &report)
-            .with_context(|| format!("{} is left as it is", path.display()))?;
-    }
-    topics.check_stop()?;
-    destination.publish(data, &manifest).with_context(|| destination.failure())?;
-    // The exit code gives the verdict, even if stdout is closed.
-    let _ = writeln!(io::stdout(), "{}", report::summary(path, &manifest).join("\n"));
-    Ok(manifest.overall.complete)
+/// The offsets that an export reads.
+struct Plan {
+    all: Ranges,
+    /// Those of them at which each stream may have written late.
+    late: Vec<Ranges>,
+    has_skipped: bool,
 }
 
-impl Export<'_> {
-    /// Copies the period's rows to the spool. A fill may have been written at any later time, so this reads to the ends of the topics.
-    fn read(
+impl<'a> Export<'a> {
+    /// Passes the rows to `write`, on another thread. `scratch` holds them until they are sorted.
+    pub(super) fn run(
         &self,
-        mut start: Start,
-        ends: &Offsets,
-        spool: &mut Pipe<ReadRow>,
-        report: &mut Report<'_>,
-    ) -> Result<Reading> {
-        let (args, Evidence { streams, of_streams, .. }, period) = (self.args, &self.evidence, &self.question.window);
+        start: Start,
+        scratch: File,
+        mut write: impl FnMut(&Line<'_>) -> Result<()> + Send,
+    ) -> Result<Exported<'a>> {
+        let Self { args, evidence: Evidence { scope, streams, of_streams }, question, failure, .. } = self;
+        let mut spool = Spool::new(scratch)?;
+        let mut report = Report::new(args, question.window.end > question.now_ms);
+        let add = |ReadRow { symbol, source, row }| {
+            let number = (row.kind == Kind::Filled).then(|| streams[source.0].number(&row)).flatten();
+            spool.add(&symbol, source, &row, number).with_context(|| failure.clone())
+        };
+        let reading = pipe::run(add, |rows| self.read(start, rows, &mut report))?;
+        let delay_ms = reading.delay_ms_min.unwrap_or(0);
+        // A connector with a field for the time has dated its gaps back by the venue's delay already.
+        let behind_ms = args.time_field.as_ref().map_or(0, |_| delay_ms.max(0).unsigned_abs());
+        let ahead_ms = delay_ms.min(0).unsigned_abs();
+        let mut verdict =
+            judge(scope, of_streams, &Question { ahead_ms, behind_ms, now_ms: wall_ms(), ..question.clone() });
+        for own in verdict.kinds.values_mut().chain([&mut verdict.overall]).filter(|_| self.excuses_start) {
+            own.findings.retain(|finding| finding.lack != Lack::Unknown(UnknownReason::NotStarted));
+        }
+        report.add_verdict(&verdict, of_streams);
+        let write = |(symbol, MergedRow { stream, is_after_gap, row }): (String, MergedRow)| {
+            let is_before_period = args.books.then_some(!question.is_from_start && row.at_ms < question.window.start);
+            let connector = &streams[stream].latest.connector;
+            write(&Line { symbol: &symbol, connector, is_after_gap, is_before_period, row: &row })
+                .with_context(|| failure.clone())
+        };
+        let (rows, symbols) = pipe::run(write, |rows| self.write(&mut spool, &reading, &verdict, rows, &mut report))?;
+        Ok(Exported { report, rows, symbols })
+    }
+
+    pub(super) fn manifest(
+        &self,
+        report: &Report<'_>,
+        rows: Counts,
+        symbols: BTreeMap<String, manifest::Symbol>,
+        file: FileFacts,
+    ) -> Manifest<'a> {
+        let period = &self.question.window;
+        Manifest {
+            version: 1,
+            names: &self.args.names,
+            period: period.clone().into(),
+            exported: Time::ms(self.question.now_ms),
+            overall: report.overall(),
+            kinds: report.kinds(),
+            evidence: None,
+            connectors: self.evidence.of_streams.iter().map(|it| manifest::Connector::of(it, period)).collect(),
+            file,
+            rows,
+            symbols,
+        }
+    }
+
+    fn plan(&self, starts: &Offsets, selected: &Range<u64>) -> Result<Plan> {
+        let now_ms = self.question.now_ms;
+        let timely_ends = self.topics.written_after(self.ends, selected.end.saturating_add(TIMELY_MS), now_ms)?;
+        let (mut all, late) =
+            (Ranges::between(starts, &timely_ends), self.evidence.late(selected, self.args, self.ends, now_ms));
+        late.iter().for_each(|own| all.include(own, starts));
+        Ok(Plan { has_skipped: all != Ranges::between(starts, self.ends), all, late })
+    }
+
+    /// Copies the period's rows to the spool.
+    fn read(&self, mut start: Start, spool: &mut Pipe<ReadRow>, report: &mut Report<'_>) -> Result<Reading> {
+        let (args, Evidence { streams, of_streams, .. }, period) = (self.args, self.evidence, &self.question.window);
         let indices: HashMap<u64, usize> = streams.iter().map(|stream| stream.id).zip(0..).collect();
         let selected = if self.question.is_from_start { 0 } else { period.start }..period.end;
         let gaps = of_streams.iter().map(|it| it.coverage.rows.iter().filter(|row| is_gap(row)).cloned().collect());
@@ -171,12 +176,18 @@ impl Export<'_> {
             rows += 1;
             spool.send(row.bytes().len(), ReadRow { symbol: symbol.to_owned(), source, row })
         };
-        let mut progress = Progress::begin("Reading", distance(&start.offsets, ends), args.quiet);
-        self.topics.read(&start.offsets, ends, |message| {
+        let plan = self.plan(&start.offsets, &selected)?;
+        let mut progress = Progress::begin("Reading", plan.all.len(), args.quiet);
+        let mut visit = |message: &BorrowedMessage<'_>, notes: &mut [(FirstRecords, RecordCheck)]| {
             progress.step();
             let Some((stamp, header)) = stamp_of(message) else { return Ok(()) };
             let Some(&index) = indices.get(&stamp.stream) else { return Ok(()) };
             let (place, (firsts, check)) = ((message.topic(), message.partition()), &mut notes[index]);
+            // Elsewhere, the partitions are not read up to the same record of the stream.
+            let is_late = || plan.late[index].covers(place.0, place.1, message.offset()..message.offset() + 1);
+            if plan.has_skipped && stamp.received_at_ns / 1_000_000 >= period.end + MARGIN_MS && !is_late() {
+                check.skip(Some(place.1));
+            }
             if stamp.subscription != 0 && complete_through_ms(header) >= Some(period.end + MARGIN_MS) {
                 check.note(place, &stamp, 0, false);
                 return Ok(());
@@ -186,7 +197,7 @@ impl Export<'_> {
             let is_in_period = selected.contains(&row.at_ms);
             check.note(place, &stamp, row.at_ms, is_in_period && args.wants(&symbol));
             let is_compared = || args.time_field.is_none() && compared[index].covers(row.at_ms..row.at_ms + 1);
-            if is_in_period && row.kind == Kind::Live && row.event_ms == Some(row.at_ms) && !is_compared() {
+            if is_in_period && row.kind == Kind::Live && row.is_dated() && !is_compared() {
                 let delay_ms = (row.received_us / 1_000).cast_signed() - row.at_ms.cast_signed();
                 // The checkpoints' times already allow for a node's clock that is behind.
                 let delay_ms = delay_ms.max((delay_ms + behind_ms[index]).min(0));
@@ -197,32 +208,37 @@ impl Export<'_> {
                 .into_iter()
                 .flatten()
                 .try_for_each(|row| add(&symbol, (index, place.1), row))
-        })?;
-        let mut breaks = Vec::new();
+        };
+        for (starts, ends) in plan.all.passes() {
+            notes.iter_mut().for_each(|(_, check)| check.skip(None));
+            self.topics.read(&starts, &ends, |message| visit(message, &mut notes))?;
+        }
+        let (mut breaks, mut earlier) = (Vec::new(), Vec::new());
         for (index, mut selection) in selections.into_iter().enumerate() {
             selection.finish().into_iter().try_for_each(|(symbol, row)| add(&symbol, (index, -1), row))?;
             let (stream, evidence) = (&streams[index], &of_streams[index]);
-            let contradiction =
-                || notes[index].1.contradiction(evidence, period, &start.offsets).map(|it| report::disagreement(&it));
-            let loss = evidence::loss(self.topics, evidence, period, ends).or_else(contradiction);
+            let contradiction = || notes[index].1.contradiction(evidence, period, &plan.all, plan.has_skipped);
+            let loss = evidence::loss(self.topics, evidence, period, self.ends);
+            let loss = loss.or_else(|| contradiction().map(|it| report::disagreement(&it)));
             let doubt = "filled messages have no event time, so their place is not certain; set --time-field";
             for problem in loss.as_deref().into_iter().chain(selection.has_doubtful_places().then_some(doubt)) {
                 report.add(format!("{}: {problem}", stream.latest.connector), |kind| stream.has(kind));
             }
             breaks.push(selection.breaks);
+            earlier.push(selection.earlier);
         }
         for ((gaps, (firsts, _)), breaks) in gaps.iter_mut().zip(notes).zip(breaks) {
             gaps.iter_mut().for_each(|gap| firsts.locate(gap));
             gaps.extend(breaks);
         }
-        Ok(Reading { rows, gaps, delay_ms_min })
+        Ok(Reading { rows, gaps, earlier, delay_ms_min })
     }
 
     /// Returns the symbols that have rows or were due, each with the indices of the streams that have had it.
     fn symbols(&self, spool: &mut Spool, verdict: &Verdict) -> Result<BTreeMap<String, BTreeSet<usize>>> {
         let streams = &self.evidence.streams;
         let mut symbols: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();
-        for (symbol, index) in spool.finish().with_context(|| self.destination.failure())? {
+        for (symbol, index) in spool.finish().with_context(|| self.failure.clone())? {
             symbols.entry(symbol).or_default().insert(index);
         }
         let has_symbols = streams.is_empty() || streams.iter().any(|stream| stream.has_symbols);
@@ -269,7 +285,12 @@ impl Export<'_> {
                     spool.rows(&symbol, index, true),
                 )?;
                 let absent = absent.iter().filter(|gap| gap.from_ms < period.end);
-                Source::new(index, stream, series, Continuity::new(gaps.iter().chain(absent), &symbol))
+                let mut continuity = Continuity::new(gaps.iter().chain(absent), &symbol);
+                if args.into.is_some() && !self.question.is_from_start {
+                    continuity
+                        .continue_from(reading.earlier[index].get(&symbol), period.start.saturating_sub(MARGIN_MS));
+                }
+                Source::new(index, stream, series, continuity)
             });
             let mut merge = Merge::new(sources.collect::<io::Result<_>>()?);
             let mut facts = manifest::Symbol::default();

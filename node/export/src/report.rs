@@ -1,6 +1,6 @@
 //! Puts an export's verdict and its own checks into words. Pure.
 
-use std::{collections::BTreeMap, path::Path};
+use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
 use twinfeed_kafka::{
@@ -27,7 +27,7 @@ pub(super) struct Report<'a> {
     /// The kinds that the streams have.
     kinds: Vec<MessageKind>,
     /// Kafka has had records of the period that it no longer has.
-    has_expired: bool,
+    pub(super) has_expired: bool,
 }
 
 pub(super) fn disagreement(contradiction: &str) -> String {
@@ -159,10 +159,12 @@ pub(super) fn protect(
     Ok(())
 }
 
-pub(super) fn summary(path: &Path, Manifest { rows, symbols, overall, kinds, .. }: &Manifest<'_>) -> Vec<String> {
+pub(super) fn summary(
+    subject: &str,
+    Manifest { rows, symbols, overall, kinds, file, .. }: &Manifest<'_>,
+) -> Vec<String> {
     let verdict = if overall.complete { "complete" } else { "INCOMPLETE" };
-    let mut lines =
-        vec![format!("{}: {verdict}, {} rows, of which {} are filled", path.display(), rows.total, rows.filled)];
+    let mut lines = vec![format!("{subject}: {verdict}, {} rows, of which {} are filled", rows.total, rows.filled)];
     lines.extend(overall.problems.iter().take(PROBLEMS_SHOWN_MAX).map(|problem| format!("! {problem}")));
     let count = |has: fn(&manifest::Symbol) -> bool| symbols.values().filter(|symbol| has(symbol)).count();
     for (what, count) in [
@@ -171,7 +173,7 @@ pub(super) fn summary(path: &Path, Manifest { rows, symbols, overall, kinds, .. 
         ("Symbols with periods without a valid book", count(|it| it.has_lost_book)),
     ] {
         if count > 0 {
-            lines.push(format!("{what}: {count}; see the manifest"));
+            lines.push(format!("{what}: {count}{}", if file.name.is_empty() { "" } else { "; see the manifest" }));
         }
     }
     let complete = kinds.iter().filter(|(_, it)| it.complete && !overall.complete);

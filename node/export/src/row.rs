@@ -33,7 +33,7 @@ pub(super) struct Row {
     /// A part of the hash by which the stream matches copies.
     pub(super) fingerprint: u64,
     pub(super) received_us: u64,
-    pub(super) event_ms: Option<u64>,
+    pub(super) event_us: Option<u64>,
     /// When the feed sent it, as far as that is known. It decides to which period the row belongs.
     pub(super) at_ms: u64,
     /// `None` for a record without a value.
@@ -41,6 +41,11 @@ pub(super) struct Row {
 }
 
 impl Row {
+    /// Returns whether its own time decides to which period it belongs.
+    pub(super) fn is_dated(&self) -> bool {
+        self.event_us.is_some_and(|us| us / 1_000 == self.at_ms)
+    }
+
     pub(super) fn bytes(&self) -> &[u8] {
         self.payload.as_deref().unwrap_or_default()
     }
@@ -87,7 +92,7 @@ impl Line<'_> {
         let json = Json {
             symbol: Some(self.symbol).filter(|symbol| !symbol.is_empty()),
             kind: self.row.kind.name(),
-            event_time: self.row.event_ms.map(Time::ms),
+            event_time: self.row.event_us.map(|us| Time { us, digits: 6 }),
             receive_time: Time { us: self.row.received_us, digits: 6 },
             after_gap: self.is_after_gap,
             connector: self.connector,

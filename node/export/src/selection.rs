@@ -35,6 +35,8 @@ pub(super) struct Selection<'a> {
     book_rows: HashMap<String, (RecordOrder, Option<RecordOrder>)>,
     /// The places at which a book lacks such rows, because the venue has set its clock back across a bound.
     pub(super) breaks: Vec<CoverageRow>,
+    /// Each symbol's last row before the period that is not filled, without its payload.
+    pub(super) earlier: HashMap<String, Row>,
 }
 
 impl<'a> Selection<'a> {
@@ -45,13 +47,13 @@ impl<'a> Selection<'a> {
         period: Range<u64>,
         first_snapshots: FirstSnapshots,
     ) -> Self {
-        let (undecided, undated, book_rows, breaks) = Default::default();
-        Self { stream, gaps, period, first_snapshots, undecided, undated, book_rows, breaks }
+        let (undecided, undated, book_rows, breaks, earlier) = Default::default();
+        Self { stream, gaps, period, first_snapshots, undecided, undated, book_rows, breaks, earlier }
     }
 
     /// Takes a partition's next row, and returns the symbol's rows that are now known to belong to the export.
     pub(super) fn take(&mut self, symbol: &str, mut row: Row) -> [Option<Row>; 2] {
-        if row.kind == Kind::Filled && row.event_ms != Some(row.at_ms) {
+        if row.kind == Kind::Filled && !row.is_dated() {
             let gap = self.gaps.iter().rposition(|gap| gap.written > 0 && gap.to_ms <= row.at_ms);
             *self.undated.entry(gap).or_default() += 1;
             row.at_ms = gap.map_or(0, |gap| self.gaps[gap].from_ms.midpoint(self.gaps[gap].to_ms));
@@ -70,6 +72,14 @@ impl<'a> Selection<'a> {
 
     fn selects(&mut self, symbol: &str, row: &Row) -> bool {
         let belongs = self.belongs(symbol, row);
+        if row.at_ms < self.period.start && row.kind != Kind::Filled {
+            let row = Row { payload: None, ..*row };
+            match self.earlier.get_mut(symbol) {
+                Some(last) if last.order < row.order => *last = row,
+                Some(_) => {}
+                None => drop(self.earlier.insert(symbol.to_owned(), row)),
+            }
+        }
         let is_near = [self.period.start, self.period.end].iter().any(|ms| ms.abs_diff(row.at_ms) < MARGIN_MS);
         if !is_near || !self.stream.latest.has_snapshots || !self.stream.concerns_book(row) {
             return belongs;

@@ -212,7 +212,7 @@ fn encode((time_ms, number, (epoch, sequence)): Key, row: &Row, out: &mut Vec<u8
         epoch,
         sequence,
         row.received_us,
-        row.event_ms.unwrap_or(0),
+        row.event_us.unwrap_or(0),
         row.at_ms,
         row.fingerprint,
         length,
@@ -223,14 +223,14 @@ fn encode((time_ms, number, (epoch, sequence)): Key, row: &Row, out: &mut Vec<u8
 }
 
 fn decode(block: &mut Bytes) -> (Key, Row) {
-    let [kind, time_ms, number, epoch, sequence, received_us, event_ms, at_ms, fingerprint, length] =
+    let [kind, time_ms, number, epoch, sequence, received_us, event_us, at_ms, fingerprint, length] =
         [(); 10].map(|()| block.get_u64_le());
     let row = Row {
         kind: [Kind::Live, Kind::Filled, Kind::Snapshot][kind as usize],
         order: (epoch, sequence),
         fingerprint,
         received_us,
-        event_ms: Some(event_ms).filter(|ms| *ms > 0),
+        event_us: Some(event_us).filter(|us| *us > 0),
         at_ms,
         payload: (length != u64::MAX).then(|| block.split_to(length as usize)),
     };

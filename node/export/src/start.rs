@@ -25,6 +25,14 @@ pub(super) struct Start {
     pub(super) snapshots: HashMap<u64, FirstSnapshots>,
 }
 
+impl Start {
+    /// Returns the start of a period without earlier rows. `firsts` are the first offsets of the partitions.
+    pub(super) fn of(topics: &Topics, firsts: &Offsets, from_ms: u64) -> Result<Self> {
+        let at_ms = from_ms.saturating_sub(MARGIN_MS);
+        Ok(Self { offsets: topics.received_since(firsts, at_ms)?, at_ms, snapshots: HashMap::new() })
+    }
+}
+
 /// Returns the topics that can have the streams' messages from this time on.
 pub(super) fn topics_since(topics: &CheckpointTopics, streams: &[Stream], from_ms: u64) -> BTreeSet<String> {
     streams.iter().flat_map(|it| it.topics_since(from_ms, topics.catalog.history(it.id).checkpoints.values())).collect()
@@ -36,11 +44,8 @@ pub(super) fn find(args: &Args, topics: &Topics, catalog: &CheckpointTopics, per
     let mut at_ms = period.start.saturating_sub(MARGIN_MS);
     let names = topics_since(catalog, streams, if args.books { 0 } else { at_ms });
     let firsts = topics.starts(|topic| names.contains(topic))?;
-    let mut start = Start {
-        offsets: topics.received_since(&firsts, at_ms)?,
-        at_ms,
-        snapshots: streams.iter().map(|stream| (stream.id, HashMap::new())).collect(),
-    };
+    let mut start = Start::of(topics, &firsts, period.start)?;
+    start.snapshots = streams.iter().map(|stream| (stream.id, HashMap::new())).collect();
     if !args.books {
         return Ok(start);
     }

@@ -9,10 +9,10 @@ use twinfeed_kafka::{
         last_header,
         record::{Stamp, complete_through_ms},
     },
-    records::{event_time, key_and_headers::SNAPSHOT_HEADER},
+    records::key_and_headers::SNAPSHOT_HEADER,
     verdict::{MessageKind, RecordedStream},
 };
-use twinfeed_model::{message_match::Pointer, spec::SymbolReader};
+use twinfeed_model::{event_time, message_match::Pointer, spec::SymbolReader};
 use twinfeed_writer::history::Description;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -102,7 +102,7 @@ impl Stream {
             None => Kind::Live,
         };
         let received_ms = stamp.received_at_ns / 1_000_000;
-        let event_ms = self.times.iter().find_map(|field| event_time::of_message(field, message.payload()?));
+        let event_us = self.times.iter().find_map(|field| event_time::us(&field.text(message.payload()?)?));
         // If a transform has removed the field, the record's timestamp still has it.
         let stamped_ms = || {
             message
@@ -111,7 +111,8 @@ impl Stream {
                 .filter(|ms| !self.times.is_empty() && (1..received_ms.cast_signed()).contains(ms))
         };
         let is_created = matches!(message.timestamp(), rdkafka::Timestamp::CreateTime(_));
-        let event_ms = event_ms.or_else(|| stamped_ms().filter(|_| is_created)).map(i64::cast_unsigned);
+        let event_us = event_us.or_else(|| stamped_ms().filter(|_| is_created).map(|ms| ms.cast_unsigned() * 1_000));
+        let event_ms = event_us.map(|us| us / 1_000);
         let earliest_ms = match kind {
             Kind::Filled => 0,
             // A feed that replays from a cursor sends messages long after their time.
@@ -125,7 +126,7 @@ impl Stream {
             fingerprint: stamp.fingerprint as u64,
             received_us: stamp.received_at_ns / 1_000,
             at_ms: event_ms.filter(|ms| (earliest_ms..received_ms + MARGIN_MS).contains(ms)).unwrap_or(received_ms),
-            event_ms,
+            event_us,
             payload: message.payload().map(Bytes::copy_from_slice),
         }
     }

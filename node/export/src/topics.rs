@@ -8,14 +8,17 @@ use std::{
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use rdkafka::{
     Message as _, Offset, TopicPartitionList,
+    admin::{AdminClient, AdminOptions, ResourceSpecifier},
+    client::DefaultClientContext,
     consumer::{BaseConsumer, Consumer as _},
     error::{KafkaError, RDKafkaErrorCode},
     message::BorrowedMessage,
 };
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use twinfeed_kafka::kafka::{
     Options, last_header,
-    record::{HEADER_KEY, Stamp},
+    record::{HEADER_KEY, Stamp, complete_through_ms},
 };
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -24,6 +27,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
 /// This many offsets are read to see when the records at some place were received.
 const SAMPLE_OFFSETS: i64 = 64;
+/// A node whose clock is ahead notices that within this time, so a longer run of records has true times.
+const RUN_MS: u64 = 60_000;
 
 /// Offsets by topic and partition.
 pub(super) type Offsets = BTreeMap<(String, i32), i64>;
@@ -111,6 +116,58 @@ impl Topics {
         Ok(offsets)
     }
 
+    /// Returns offsets, at most `ends`, from which all records were written after this time.
+    pub(super) fn written_after(&self, ends: &Offsets, at_ms: u64, now_ms: u64) -> Result<Offsets> {
+        let mut offsets = ends.clone();
+        if at_ms.saturating_add(RUN_MS) > now_ms {
+            return Ok(offsets);
+        }
+        // The time and the offset of the first record of each partition's present run.
+        let mut runs = BTreeMap::new();
+        self.read_while(&self.look_up(&self.consumer, ends, Offset::Offset(at_ms.cast_signed()))?, ends, |message| {
+            let written_ms = match stamp_of(message) {
+                Some((stamp, _)) if stamp.subscription == 0 => return Ok(true),
+                Some((stamp, header)) => complete_through_ms(header).unwrap_or(stamp.received_at_ns / 1_000_000),
+                None => message.timestamp().to_millis().map_or(0, |ms| ms.max(0).unsigned_abs()),
+            };
+            let partition = (message.topic().to_owned(), message.partition());
+            if written_ms < at_ms {
+                runs.remove(&partition);
+                return Ok(true);
+            }
+            let (first_ms, first) = *runs.entry(partition.clone()).or_insert((written_ms, message.offset()));
+            let is_proven = written_ms >= first_ms + RUN_MS;
+            offsets.extend(is_proven.then_some((partition, first)));
+            Ok(!is_proven)
+        })?;
+        Ok(offsets)
+    }
+
+    /// Returns when the oldest record of these partitions was received, if Kafka has removed earlier records.
+    pub(super) fn oldest_ms(&self, starts: &Offsets, now_ms: u64) -> Result<Option<u64>> {
+        if starts.values().all(|start| *start == 0) {
+            return Ok(None);
+        }
+        let mut oldest_ms = now_ms;
+        self.read_while(starts, &self.ends(starts)?, |message| {
+            let live = stamp_of(message).filter(|(stamp, _)| stamp.subscription != 0);
+            oldest_ms = live.map_or(oldest_ms, |(stamp, _)| oldest_ms.min(stamp.received_at_ns / 1_000_000));
+            Ok(live.is_none())
+        })?;
+        Ok(Some(oldest_ms))
+    }
+
+    /// Returns some numeric settings of each topic that this client may describe.
+    pub(super) fn settings<const N: usize>(&self, topics: &[&str], keys: [&str; N]) -> Vec<[Option<i64>; N]> {
+        let Ok(admin) = self.options.for_reader().create::<AdminClient<DefaultClientContext>>() else {
+            return Vec::new();
+        };
+        let resources = Vec::from_iter(topics.iter().map(|topic| ResourceSpecifier::Topic(topic)));
+        let options = AdminOptions::new().request_timeout(Some(REQUEST_TIMEOUT));
+        let described = Handle::current().block_on(admin.describe_configs(&resources, &options)).unwrap_or_default();
+        described.into_iter().flatten().map(|it| keys.map(|key| it.get(key)?.value.as_ref()?.parse().ok())).collect()
+    }
+
     /// A partition without a record at or after a time is left out.
     fn look_up(&self, consumer: &BaseConsumer, partitions: &Offsets, wanted: Offset) -> Result<Offsets> {
         let attempt = || {
@@ -144,6 +201,16 @@ impl Topics {
         ends: &Offsets,
         mut visit: impl FnMut(&BorrowedMessage<'_>) -> Result<()>,
     ) -> Result<()> {
+        self.read_while(starts, ends, |message| visit(message).map(|()| true))
+    }
+
+    /// Like [`Self::read`], but leaves a partition when `visit` returns false.
+    fn read_while(
+        &self,
+        starts: &Offsets,
+        ends: &Offsets,
+        mut visit: impl FnMut(&BorrowedMessage<'_>) -> Result<bool>,
+    ) -> Result<()> {
         let ranges: Vec<_> = starts.iter().filter(|(partition, start)| ends.get(*partition) > Some(*start)).collect();
         // A read that has failed has left its partitions assigned.
         self.consumer.incremental_unassign(&self.consumer.assignment()?)?;
@@ -156,8 +223,7 @@ impl Topics {
             while !unread.is_empty() {
                 let (partition, next) = match self.poll(POLL).with_context(|| format!("cannot read topic {topic}"))? {
                     Polled::Record(message) if unread.get(&message.partition()) > Some(&message.offset()) => {
-                        visit(&message)?;
-                        (message.partition(), message.offset() + 1)
+                        (message.partition(), if visit(&message)? { message.offset() + 1 } else { i64::MAX })
                     }
                     Polled::Record(message) => (message.partition(), i64::MAX),
                     Polled::End(partition) => (partition, i64::MAX),

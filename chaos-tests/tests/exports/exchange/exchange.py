@@ -14,6 +14,7 @@ from aiohttp import WSMessage, WSMsgType, web
 from audit import audit
 from ledger import judge
 from market import Clock, Symbol, now_ms
+from tables import judge_dataset
 
 TICK_S = 0.1
 BAN_S = 120
@@ -237,10 +238,10 @@ class Exchange:
 
         return handle
 
-    async def audit_result(self, file: str) -> object:
+    async def audit_result(self, file: str, check: Callable[[], object]) -> object:
         """Returns None while the audit is running. The audit of a whole market takes longer than a client waits for an answer."""
         if file not in self.audits:
-            self.audits[file] = asyncio.create_task(asyncio.to_thread(audit, self, file))
+            self.audits[file] = asyncio.create_task(asyncio.to_thread(check))
         done, _ = await asyncio.wait([self.audits[file]], timeout=AUDIT_WAIT_S)
         return self.audits.pop(file).result() if done else None
 
@@ -277,7 +278,9 @@ class Exchange:
             case "judge":
                 return web.json_response(await asyncio.to_thread(judge, self, request.query))
             case "audit":
-                return web.json_response(await self.audit_result(request.query["file"]))
+                return web.json_response(await self.audit_result(request.query["file"], lambda: audit(self, request.query["file"])))
+            case "dataset":
+                return web.json_response(await self.audit_result(request.query["directory"], lambda: judge_dataset(self, request.query)))
         symbols = {"listed": self.listed(), "symbols": list(self.symbols)}
         return web.json_response({"requests": self.requests, "violations": self.violations[:10], **symbols})
 

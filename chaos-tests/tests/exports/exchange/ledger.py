@@ -18,9 +18,12 @@ Row = dict[str, Any]
 def judge(exchange: Any, query: Mapping[str, str]) -> dict[str, object]:
     """The query has the `file`, and may have the `symbol` and the `kind` that were asked for."""
     manifest = json.loads(pathlib.Path(f"{query['file']}.manifest.json").read_text())
+    return judge_rows(exchange, manifest, [json.loads(line) for line in pathlib.Path(query["file"]).read_text().splitlines()], query)
+
+
+def judge_rows(exchange: Any, manifest: Row, exported: list[Row], query: Mapping[str, str]) -> dict[str, Any]:
     period, by_symbol = bounds(manifest), collections.defaultdict(list)
-    for line in pathlib.Path(query["file"]).read_text().splitlines():
-        row = json.loads(line)
+    for row in exported:
         by_symbol[row["symbol"]].append(row | {"event": exchange.sent.get(row["payload"])})
     faults = [f"{name} is unknown" for name in by_symbol.keys() - exchange.symbols.keys()]
     for name, symbol in list(exchange.symbols.items()):

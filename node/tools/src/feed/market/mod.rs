@@ -59,6 +59,9 @@ pub(super) struct MarketArgs {
     /// Seed for prices, quantities and update numbers.
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Unix time in milliseconds at which trading began. With the same time, a restarted venue has the same messages. Default: now.
+    #[arg(long)]
+    since_ms: Option<u64>,
     /// Maximum number of symbols in one subscription message.
     #[arg(long, default_value_t = 50, value_parser = at_least_one())]
     symbols_per_message: u32,

@@ -79,7 +79,7 @@ impl Venue {
         };
         let started = (Instant::now(), started_ms);
         for number in 1..=args.symbols {
-            state.list(&format!("S{number:04}"), &args, started_ms);
+            state.list(&format!("S{number:04}"), &args, args.since_ms.unwrap_or(started_ms).min(started_ms));
         }
         Self { args, started, state: Mutex::new(state) }
     }
