@@ -7,7 +7,7 @@ use std::{
 
 use twinfeed_writer::{
     completeness::GapCause,
-    history::{GapRecord, Intervals, LISTING_MS_MAX},
+    history::{CLOCK_TOLERANCE_MS, GapRecord, Intervals, LISTING_MS_MAX},
 };
 
 use super::{
@@ -176,6 +176,10 @@ impl Judgement<'_> {
         let (first, last) = (known.iter().next(), known.iter().next_back());
         for period in known.outside(self.window.clone()).iter() {
             let is_early = first.as_ref().is_some_and(|first| period.end <= first.start);
+            // A market's first list may be dated a moment after its first connectors.
+            if is_early && self.question.is_from_start && period.end - period.start <= CLOCK_TOLERANCE_MS {
+                continue;
+            }
             let is_late = last.as_ref().is_none_or(|last| period.start >= last.end);
             let lack = match is_late && self.is_recent(&period) {
                 _ if is_early => Lack::Unknown(UnknownReason::NotStarted),
@@ -229,6 +233,8 @@ impl Judgement<'_> {
         if self.question.is_from_start {
             let first = case.sources.iter().min_by_key(|source| source.proof.began_ms);
             let first = first.filter(|it| it.subscribed.covers(it.proof.began_ms..it.proof.began_ms + 1));
+            // A symbol that was listed later is due from its listing, even if that has needed a new connector.
+            let first = first.filter(|it| due.listings_ms().all(|listed_ms| listed_ms > it.proof.began_ms));
             counted.remove(0..first.map(|it| it.proof.began_ms).filter(|ms| *ms < self.window.end).unwrap_or(0));
         } else if !self.question.symbols.is_empty() {
             let excused = intersection(&left_out, &due.periods);

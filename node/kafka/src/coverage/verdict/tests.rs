@@ -45,6 +45,8 @@ struct Topic {
     records: Vec<(u64, String, Vec<u8>)>,
     /// It is as release 0.3.0 writes it.
     is_old: bool,
+    /// Its verdicts are about windows that begin with the recording.
+    is_from_start: bool,
 }
 
 impl Topic {
@@ -133,7 +135,11 @@ impl Topic {
             let coverage = question.answer(catalog.history(stream.id), &Evidence::default(), 0);
             StreamEvidence { stream: stream.clone(), topics: BTreeSet::new(), coverage }
         });
-        Some(judge(&scope, &evidence.collect::<Vec<_>>(), &Question { window, now_ms, symbols, ..Question::default() }))
+        Some(judge(
+            &scope,
+            &evidence.collect::<Vec<_>>(),
+            &Question { window, now_ms, symbols, is_from_start: self.is_from_start, ..Question::default() },
+        ))
     }
 
     fn lacks(&self, window: Range<u64>, asked: &str, kind: MessageKind) -> Vec<(Range<u64>, Lack, String)> {
@@ -193,6 +199,15 @@ fn a_window_may_end_between_a_listing_and_the_creation_of_its_connector() {
     topic.describe(1, (1_000, 1_000), "A").run(1, &[("A", 1_005..3_000)], &[]);
     topic.describe(2, (2_002, 2_002), "B").run(2, &[("B", 2_007..3_000)], &[]);
     assert_eq!(topic.trades(1_500..2_001), []);
+}
+
+#[test]
+fn only_the_first_symbols_are_excused_in_a_window_that_begins_with_the_recording() {
+    let mut topic = Topic { is_from_start: true, ..Topic::default() };
+    topic.due(1_001..2_000, "A", "").due(2_000..3_000, "AB", "B");
+    topic.describe(1, (1_000, 1_000), "A").run(1, &[("A", 1_005..3_000)], &[]);
+    topic.describe(2, (2_000, 2_000), "B").run(2, &[("B", 2_090..3_000)], &[]);
+    assert_eq!(topic.trades(1_000..2_500), [(2_000..2_090, Lack::Unknown(UnknownReason::NotStarted), "B".into())]);
 }
 
 #[test]
@@ -335,7 +350,7 @@ proptest! {
     ) {
         let whole = lived(&steps);
         let records = whole.records.iter().zip(&kept).filter(|(_, is_kept)| **is_kept).map(|(record, _)| record.clone());
-        let rest = Topic { records: records.collect(), is_old: false };
+        let rest = Topic { records: records.collect(), ..Topic::default() };
         for (start, length, asked) in windows {
             let complete = |topic: &Topic| {
                 let verdict = topic.verdict(start..start + length, ["", "A", "C"][asked]).unwrap_or_default();
