@@ -6,7 +6,6 @@
 #   docker compose -f deploy/record/compose.yaml cp export:/var/lib/twinfeed/data .     copies the dataset
 #
 # `down` keeps the volumes, and the next `up` continues the recording. All containers share one loopback interface.
-name: twinfeed-record
 
 x-program: &program
   image: ${TWINFEED_IMAGE:-twinfeed:local}

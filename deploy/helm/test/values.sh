@@ -8,6 +8,7 @@ GOOD_VALUES=(
   'service.type=LoadBalancer,service.annotations.a=b,serviceAccount.create=false,serviceAccount.name=default'
   'recovery.pod=twinfeed-1,recovery.confirm=true,commonLabels.team=feeds'
   'networkPolicy.enabled=false,podDisruptionBudget.enabled=false'
+  'export.claimName=dataset,export.names={a,b}'
   'fullnameOverride=a-name-of-fifty-characters-which-is-the-most-there,connectors.a.connector\.class=a'
   "image.digest=sha256:$(printf '%064d' 0),image.pullPolicy=Always,image.pullSecrets={registry}"
   'podLabels.team=feeds,podAnnotations.team=feeds,serviceAccount.annotations.role=feeds,nodeSelector.pool=feeds'
@@ -19,7 +20,7 @@ BAD_VALUES=(
   replicas=0 replicas=2 replicas=10 replicas=three replica=3
   tls.source=none tls.source=secret tls.source=certManager tls.secretName=ignored tls.issuerRef.name=ignored
   config.cluster.members=a config.listen.allow_unprotected=true config.tls.internal=off config.access.root_token=a config.limit.a=1
-  config.feeds.port=443 config.cluster.hearbeat=1s affinity.nodeAfinity.a=b service.type=ExternalName backup.keep=0
+  config.feeds.port=443 config.cluster.hearbeat=1s affinity.nodeAfinity.a=b service.type=ExternalName backup.keep=0 export.claim=a
   connectors.a.name=a connectors.a=a 'secrets.files={Not_A_Name}' 'networkPolicy.adminFrom[0].pods=a'
   image.pullPolicy=Sometimes image.digest=latest persistence.size=8GB resources.requests.memory=lots
   rollout.readinessPath=/livez rollout.terminationGracePeriodSeconds=5 spread.zones=yes fullnameOverride=Twinfeed

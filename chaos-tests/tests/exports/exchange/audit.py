@@ -34,7 +34,7 @@ def audit(exchange, file):
         kinds = [("trades", trades, symbol.trades, trade_gaps), ("updates", updates, symbol.updates, book_gaps)]
         for kind, exported, events, excused in kinds:
             expected = [event for event in events if event.ms in period]
-            found += compare(exported, expected, excused)
+            found += compare(exported, expected, excused, exchange.archive_late_us)
             counts.update({kind: len(exported), f"missing_{kind}": len(expected) - len(exported)})
         is_valid = all(it["to"] != manifest["to"] for it in manifest["symbols"][name]["without_book"])
         found += rebuild(exchange, symbol, own, period, counts) if is_valid else []
@@ -50,7 +50,7 @@ def trades_of(exchange, symbol, rows):
     return [(row, symbol.trades[int(json.loads(row["payload"])[exchange.trade_id]) - symbol.trades[0].id]) for row in rows]
 
 
-def compare(exported, expected, gaps):
+def compare(exported, expected, gaps, archive_late_us):
     """Each event must be there once and in order, with its time, unless it is in a gap."""
     present = {id(event) for _, event in exported}
     kept = [it for it in expected if id(it) in present or not any(gap.start - LATENCY_MS <= it.ms <= gap.stop for gap in gaps)]
@@ -58,7 +58,9 @@ def compare(exported, expected, gaps):
     if found != kept:
         at = next((n for n, pair in enumerate(zip(found, kept, strict=False)) if pair[0] != pair[1]), min(len(found), len(kept)))
         yield f"it has {found[at : at + 2]} instead of {kept[at : at + 2]}"
-    yield from (f"{row} has the wrong event time" for row, event in exported if row["event_time"] != event.ms * 1000)
+    for row, event in exported:
+        if row["event_time"] != event.ms * 1000 + (archive_late_us if row["kind"] == "filled" else 0):
+            yield f"{row} has the wrong event time"
 
 
 def rebuild(exchange, symbol, rows, period, counts):

@@ -51,6 +51,8 @@ class Exchange:
     # The attempts to connect that one address may make within a number of seconds, and for how long more get it banned.
     connection_limit: tuple[int, int]
     connection_ban_s = 0
+    # How much later than the feed the archive dates a trade.
+    archive_late_us = 0
 
     def __init__(self, options):
         self.options = options

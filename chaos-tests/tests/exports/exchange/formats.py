@@ -132,6 +132,7 @@ class Kraken(Exchange):
     messages_per_second = 20
     connection_limit = (150, 600)
     connection_ban_s = 600
+    archive_late_us = 400
     trade_id = "trade_id"
 
     def endpoints(self):
@@ -147,7 +148,7 @@ class Kraken(Exchange):
         since = int(query["since"])
         since_ns = since if since > 10**12 else since * 10**9
         trades = [it for it in self.archived(query["pair"]).trades if it.ms * 10**6 >= since_ns][:1000]
-        items = [[it.price, it.size, (it.ms + 0.4) / 1000, "b", "l", "", it.id] for it in trades]
+        items = [[it.price, it.size, (it.ms * 1000 + self.archive_late_us + 0.5) / 10**6, "b", "l", "", it.id] for it in trades]
         return {"error": [], "result": {query["pair"]: items, "last": str(trades[-1].ms * 10**6 if trades else since_ns)}}
 
     def greet(self, connection):
