@@ -92,7 +92,8 @@ impl Line<'_> {
         let json = Json {
             symbol: Some(self.symbol).filter(|symbol| !symbol.is_empty()),
             kind: self.row.kind.name(),
-            event_time: self.row.event_us.map(|us| Time { us, digits: 6 }),
+            // A venue that counts milliseconds has the three decimals of release 0.3.0.
+            event_time: self.row.event_us.map(|us| Time { us, digits: if us.is_multiple_of(1_000) { 3 } else { 6 } }),
             receive_time: Time { us: self.row.received_us, digits: 6 },
             after_gap: self.is_after_gap,
             connector: self.connector,

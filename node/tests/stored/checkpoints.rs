@@ -10,7 +10,7 @@ use std::{
     process::Command,
 };
 
-use parquet::file::reader::SerializedFileReader;
+use parquet::{file::reader::SerializedFileReader, record::Field};
 use rdkafka::{
     ClientConfig,
     admin::{AdminClient, AdminOptions, NewTopic, TopicReplication},
@@ -130,8 +130,13 @@ fn rows(file: &Path) -> Vec<Value> {
     let opened = File::open(file).unwrap();
     let text = match file.extension().unwrap().to_str().unwrap() {
         "parquet" => {
+            // A time may have a finer unit than the release's, but must be the same instant.
+            let text = |value: &Field| match value {
+                Field::TimestampMillis(ms) => format!("{:?}", Field::TimestampMicros(ms * 1_000)),
+                value => format!("{value:?}"),
+            };
             let columns = |row: parquet::record::Row| {
-                row.get_column_iter().map(|(name, value)| (name.clone(), format!("{value:?}"))).collect()
+                row.get_column_iter().map(|(name, value)| (name.clone(), text(value))).collect()
             };
             return SerializedFileReader::new(opened).unwrap().into_iter().map(|row| columns(row.unwrap())).collect();
         }
