@@ -56,9 +56,12 @@ pub fn run(rows: u64) -> Result<()> {
     let from_ms = now_ms - now_ms % DAY_MS - 2 * DAY_MS;
     let columns = ["rows", "seconds", "microseconds a row", "share of kcat's rate", "peak memory, MB"];
     let mut table = Table::new("parts", columns.map(str::to_owned));
-    for (name, hours, lengths) in [("small", HOURS / 10, &[1][..]), ("large", HOURS, &[1, 24])] {
+    let topics = [("small", HOURS / 10, &[1][..]), ("large", HOURS, &[1, 24])];
+    for (name, hours, _) in topics {
+        record(broker.bootstrap(), name, from_ms, hours, rows / HOURS * hours)?;
+    }
+    for (name, hours, lengths) in topics {
         let rows = rows / HOURS * hours;
-        record(broker.bootstrap(), name, from_ms, hours, rows)?;
         let kcat =
             format!("kcat -C -e -q -b {} -t {name} -X isolation.level=read_committed >out.txt", broker.bootstrap());
         let (kcat_s, _) = timed(directory.path(), &kcat)?;
@@ -72,6 +75,7 @@ pub fn run(rows: u64) -> Result<()> {
                 broker.bootstrap()
             );
             let (seconds, megabytes) = timed(directory.path(), &export)?;
+            eprintln!("{rows} rows in parts of {every}h: {seconds:.1} s, {megabytes:.0} MB; kcat: {kcat_s:.1} s");
             let (parts, found) = count(&directory.path().join("data"))?;
             ensure!(found == rows, "the dataset has {found} of {rows} rows");
             fs::remove_dir_all(directory.path().join("data"))?;

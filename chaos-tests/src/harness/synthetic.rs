@@ -16,7 +16,6 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{create_topic, topics::create_partitioned};
 
 const PARTITIONS: usize = 3;
-const STREAM: u64 = 1 << 40;
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_EVERY: u64 = 1_000;
 
@@ -78,7 +77,7 @@ impl SyntheticRecording {
             &sequence,
             &(received_us * 1_000).to_be_bytes(),
             &(xxh3_64(self.cluster.as_bytes()) as u32).to_be_bytes(),
-            &STREAM.to_be_bytes(),
+            &self.stream().to_be_bytes(),
             &[0; 4],
             &sequence,
             &[0],
@@ -93,6 +92,11 @@ impl SyntheticRecording {
         }
         let record = BaseRecord::to(&self.cluster).key(symbol).payload(payload).headers(headers);
         self.send(record.partition(partition as i32).timestamp(received_ms.cast_signed()))
+    }
+
+    /// No two clusters may share the id of a stream.
+    fn stream(&self) -> u64 {
+        xxh3_64(self.cluster.as_bytes())
     }
 
     fn send(&self, mut record: BaseRecord<'_, str, str>) -> Result<()> {
@@ -112,7 +116,7 @@ impl SyntheticRecording {
     /// Writes a record of the checkpoint topic, after all records so far.
     pub fn state(&self, key: &str, value: &Value) -> Result<()> {
         self.producer.flush(TIMEOUT)?;
-        let (topic, key) = (format!("twinfeed-checkpoints-{}", self.cluster), format!("{STREAM:016x}/{key}"));
+        let (topic, key) = (format!("twinfeed-checkpoints-{}", self.cluster), format!("{:016x}/{key}", self.stream()));
         self.send(BaseRecord::to(&topic).key(&*key).payload(&*value.to_string()))?;
         Ok(self.producer.flush(TIMEOUT)?)
     }

@@ -109,7 +109,7 @@ fn an_outage_leaves_room_within_the_limit_on_connections() {
 
 /// Records a market of the real size through a kill, a reset of all connections, an outage of two minutes, and two refreshes.
 fn record_whole(venue: &str, symbols: u64, interval_ms: u64) {
-    // Kraken's limit allows 54 requests a minute. Two gaps of 1,400 quiet pairs need up to 5,600 requests.
+    // Kraken's limit allows 54 requests a minute. A fill of 1,400 quiet pairs needs 2,800 requests, and a second fill as many.
     let mut cluster = TestCluster::start(3).waiting_at_most(Duration::from_secs(6_600));
     let busy_every = symbols / 10;
     let exchange = Exchange::start(
@@ -174,7 +174,7 @@ fn a_whole_market_of_coinbase_keeps_to_its_limits() {
 }
 
 #[test]
-#[ignore = "takes one to two hours, because of the exchange's limit on requests"]
+#[ignore = "takes about an hour, because of the exchange's limit on requests"]
 fn a_whole_market_of_kraken_keeps_to_its_limits() {
     record_whole("kraken", 1_400, 600_000);
 }

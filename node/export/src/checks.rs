@@ -17,6 +17,8 @@ use super::{ranges::Ranges, row::Time, stream::Number};
 
 /// The times of neighbouring records, or of neighbouring numbers, may go back by this much.
 const DISORDER_MS: u64 = 2_000;
+/// Expected records that lie within this time share an entry.
+const JOINED_MS: u64 = 250;
 
 /// Follows the sequences in the headers of one stream's records.
 #[derive(Default)]
@@ -26,14 +28,44 @@ pub(super) struct RecordCheck {
     /// The epoch, the sequence and the time of each partition's last record in the present topic.
     topic: String,
     last: HashMap<i32, (u64, u64, u64)>,
-    /// The records that a later one of their partition accounts for, each with the time in which it lies.
-    expected: Vec<(u64, u64, Range<u64>)>,
+    /// The records that a later one of their partition accounts for, and that may not have been seen yet.
+    expected: Vec<Expected>,
     counts: BTreeMap<u64, u64>,
     filled: u64,
     repeated_ms: Option<u64>,
 }
 
+/// Some records of one key of `RecordCheck::seen`, and the time in which they lie. In a topic with several partitions, most records
+/// are expected before they are seen.
+struct Expected {
+    key: (u64, u64),
+    bits: u64,
+    time: Range<u64>,
+}
+
+impl Expected {
+    fn is_missing(&self, seen: &HashMap<(u64, u64), u64>) -> bool {
+        self.bits & !seen.get(&self.key).copied().unwrap_or(0) != 0
+    }
+}
+
 impl RecordCheck {
+    fn expect(&mut self, epoch: u64, sequence: u64, time: Range<u64>) {
+        let (key, bits) = ((epoch, sequence / 64), 1 << (sequence % 64));
+        let both = |last: &Expected| last.time.start.min(time.start)..last.time.end.max(time.end);
+        if let Some(last) =
+            self.expected.last_mut().filter(|it| it.key == key && both(it).end - both(it).start <= JOINED_MS)
+        {
+            (last.bits, last.time) = (last.bits | bits, both(last));
+            return;
+        }
+        if self.expected.len() == self.expected.capacity() {
+            self.expected.retain(|it| it.is_missing(&self.seen));
+            self.expected.reserve(self.expected.len());
+        }
+        self.expected.push(Expected { key, bits, time });
+    }
+
     /// Takes a partition's next record, whose message is of the time `at_ms`. `is_exported` says whether it is in the file.
     pub(super) fn note(&mut self, (topic, partition): (&str, i32), stamp: &Stamp, at_ms: u64, is_exported: bool) {
         let Stamp { epoch, sequence, accounts_from, .. } = *stamp;
@@ -53,7 +85,7 @@ impl RecordCheck {
         if let Some((last_epoch, last, last_ms)) = self.last.insert(partition, (epoch, sequence, received_ms))
             && accounts_from > if last_epoch == epoch { last + 1 } else { 1 }
         {
-            self.expected.push((epoch, accounts_from - 1, last_ms.min(received_ms)..last_ms.max(received_ms) + 1));
+            self.expect(epoch, accounts_from - 1, last_ms.min(received_ms)..last_ms.max(received_ms) + 1);
         }
     }
 
@@ -81,10 +113,8 @@ impl RecordCheck {
         };
         let skipped: Intervals =
             gaps().filter(|gap| skips_records(gap.cause)).map(|gap| widened(&gap.period())).collect();
-        let is_seen =
-            |epoch, sequence| self.seen.get(&(epoch, sequence / 64)).is_some_and(|it| *it >> (sequence % 64) & 1 != 0);
-        let mut missing = self.expected.iter().filter(|(epoch, sequence, _)| !is_seen(*epoch, *sequence));
-        let explained: Vec<u64> = missing.clone().map(|(epoch, ..)| *epoch).collect();
+        let missing = self.expected.iter().filter(|it| it.is_missing(&self.seen));
+        let explained: Vec<u64> = missing.clone().map(|it| it.key.0).collect();
         // A filled record of the period can lie anywhere after it.
         let is_read = |gap: &&GapRecord| gap.to_ms > period.start && (!has_skipped || gap.from_ms < period.end);
         let filled = || gaps().filter(is_read).filter(|gap| gap.written > 0);
@@ -92,9 +122,8 @@ impl RecordCheck {
             filled().any(|gap| gap.from_ms < period.end) && self.filled < filled().map(|gap| gap.written).sum::<u64>();
         let concerns_period =
             |time: &Range<u64>| period.start < widened(time).end && (lacks_filled || widened(time).start < period.end);
-        if let Some((.., time)) =
-            missing.find(|(.., it)| concerns_period(it) && skipped.within(it.clone()).next().is_none())
-        {
+        let mut times = missing.map(|it| &it.time);
+        if let Some(time) = times.find(|it| concerns_period(it) && skipped.within((*it).clone()).next().is_none()) {
             return Some(format!(
                 "the topic lacks a record from between {} and {}",
                 Time::ms(time.start),
@@ -170,6 +199,22 @@ mod tests {
         let mut check = NumberCheck::default();
         rows.iter().for_each(|(number, at_s)| check.note((0, *number), at_s * 1_000));
         check.contradiction(|time| time.start >= 10_000)
+    }
+
+    #[test]
+    fn the_records_of_several_partitions_take_no_memory_once_they_are_seen() {
+        let mut check = RecordCheck::default();
+        // Each partition is fetched in turn, and one record is missing.
+        for (batch, partition) in (0..100).flat_map(|batch| (0..3).map(move |partition| (batch, partition))) {
+            for sequence in (batch * 3_000 + 1 + partition..).step_by(3).take(1_000).filter(|it| *it != 150_001) {
+                let stamp = Stamp::decode(&[3; 103]).unwrap();
+                let stamp = Stamp { epoch: 1, sequence, accounts_from: sequence, sub_index: 0, ..stamp };
+                check.note(("t", partition as i32), &stamp, 0, true);
+            }
+        }
+        let missing = check.expected.iter().filter(|it| it.is_missing(&check.seen)).map(|it| it.key);
+        assert_eq!(Vec::from_iter(missing), [(1, 150_001 / 64)]);
+        assert!(check.expected.capacity() < 1_000, "{}", check.expected.capacity());
     }
 
     #[test]
