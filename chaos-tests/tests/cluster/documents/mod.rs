@@ -23,7 +23,7 @@ use rdkafka::{
 };
 
 /// Languages of blocks that hold no shell commands.
-const DATA: [&str; 6] = ["text", "properties", "toml", "json", "yaml", "python"];
+const DATA: [&str; 7] = ["text", "properties", "toml", "json", "yaml", "python", "sql"];
 /// Line prefixes that mark a command, which a `text` block must not hold.
 const COMMANDS: [&str; 8] = ["wsctl ", "twinfeed ", "cargo ", "just ", "docker ", "deploy/", "$ ", "sudo "];
 
