@@ -28,7 +28,7 @@ fn record(directory: &Path, flags: &str) -> Command {
     command.args([
         "-c",
         "exec python3 -B \"$0\" \"$@\" >&2",
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/record/record.py"),
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/record/recording.py"),
     ]);
     command
         .arg("--programs")
