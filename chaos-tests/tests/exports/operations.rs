@@ -10,7 +10,7 @@ use twinfeed_chaos::harness::build_shim;
 
 use super::{
     schedule::{CLOCK_SHIM, EVENTS, Event, Run, shift_s},
-    watcher::{Watcher, count_listed_fills},
+    watcher::{Watcher, are_fills_listed},
 };
 use crate::providers::provider::now_ms;
 
@@ -74,14 +74,15 @@ fn a_dataset_is_kept_through_kills_and_across_midnight() {
     }
     let midnight_ms = now_ms().next_multiple_of(DAY_S.unsigned_abs() * 1_000);
     let mut run = Run::start("binance", StdRng::seed_from_u64(1), true, &[]);
-    let watcher = Watcher::start(&run, 1);
+    let mut watcher = Watcher::start(&run, 1);
     [Event::Outage, Event::Listing, Event::NodeRestart].into_iter().for_each(|event| run.happen(event));
     run.cluster.wait_until("midnight", || now_ms() > midnight_ms);
     run.happen(Event::Outage);
     run.cluster.wait_until("the end of a part", || now_ms() > midnight_ms + 10_000);
-    let printed = watcher.judge(&run);
+    watcher.finish(&run);
+    run.cluster.wait_until("the checkpoints of the fills", || are_fills_listed(&run));
+    let printed = watcher.judge(&mut run);
     assert_eq!(printed.matches("trades complete, books ").count(), 2, "{printed}");
-    assert!(count_listed_fills(&run) > 0);
 }
 
 #[test]
@@ -97,10 +98,11 @@ fn a_whole_market_under_random_schedules_has_only_true_verdicts() {
         // A schedule has no event twice, and so a wider mix.
         let events = Vec::from_iter(events.choose_multiple(&mut random, if is_ordinary { 8 } else { 10 }).copied());
         let mut run = Run::start(venue, random, is_ordinary, &events);
-        let watcher = Watcher::start(&run, seed);
+        let mut watcher = Watcher::start(&run, seed);
         events.into_iter().for_each(|event| run.happen(event));
         run.correct_clocks();
-        watcher.judge(&run);
+        watcher.finish(&run);
         run.judge(125);
+        watcher.judge(&mut run);
     }
 }

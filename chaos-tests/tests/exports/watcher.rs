@@ -31,6 +31,8 @@ pub(super) struct Watcher {
     directory: PathBuf,
     arguments: String,
     is_done: Arc<AtomicBool>,
+    /// The end of the last part that is judged.
+    to_ms: u64,
     thread: Option<JoinHandle<Seen>>,
 }
 
@@ -87,16 +89,22 @@ impl Watcher {
             }
             seen
         });
-        Self { directory, arguments, is_done, thread: Some(thread) }
+        Self { directory, arguments, is_done, to_ms: 0, thread: Some(thread) }
     }
 
-    /// Brings the dataset up to date once the fills have ended, and returns what the export has printed.
-    pub(super) fn judge(mut self, schedule: &Run) -> String {
-        let to_ms = now_ms() / PART_MS * PART_MS;
+    /// Ends the watching export once the fills have ended.
+    pub(super) fn finish(&mut self, schedule: &Run) {
+        self.to_ms = now_ms() / PART_MS * PART_MS;
         schedule.wait_filled();
         self.is_done.store(true, Ordering::Relaxed);
-        let mut seen = self.thread.take().unwrap().join().unwrap();
+    }
+
+    /// Kills the nodes, brings the dataset up to date, and returns what the export has printed. A running node could record further
+    /// evidence between two exports.
+    pub(super) fn judge(mut self, schedule: &mut Run) -> String {
+        let (to_ms, mut seen) = (self.to_ms, self.thread.take().unwrap().join().unwrap());
         assert!(!seen.0.is_empty(), "--watch has written nothing");
+        ["n1", "n2", "n3"].into_iter().for_each(|node| schedule.cluster.kill(node).unwrap());
         let export = || run(&self.directory, "twinfeed", &format!("{} --to {}", self.arguments, time(to_ms)));
         let (code, printed) = export();
         assert!(code < 2, "{printed}");
@@ -118,8 +126,8 @@ impl Drop for Watcher {
     }
 }
 
-/// Returns the number of filled trades in the market's first topic, each of which a checkpoint must list as late.
-pub(super) fn count_listed_fills(run: &Run) -> usize {
+/// Returns whether the market's first topic has filled trades, and the checkpoints list each of them as late.
+pub(super) fn are_fills_listed(run: &Run) -> bool {
     let (bootstrap, topic) = (run.cluster.bootstrap(), &run.exchange.name);
     let values = (0..16).flat_map(|partition| tampering::read(bootstrap, &run.checkpoint_topic, partition)).flatten();
     let values = Vec::from_iter(values.filter_map(|record| serde_json::from_slice::<Value>(record.payload()?).ok()));
@@ -135,8 +143,7 @@ pub(super) fn count_listed_fills(run: &Run) -> usize {
             (offset("start_offsets")..offset("end_offsets")).contains(&record.offset())
                 && (entry["from_ms"].as_i64()..entry["to_ms"].as_i64()).contains(&Some(at_ms))
         };
-        assert!(late.iter().any(lists), "no checkpoint lists {record:?}: {late:?}");
-        Some(())
+        Some(late.iter().any(lists))
     });
-    fills.count()
+    fills.min() == Some(true)
 }
