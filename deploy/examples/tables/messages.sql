@@ -5,5 +5,5 @@
 CREATE OR REPLACE VIEW messages AS
 FROM read_parquet(
     coalesce(getvariable('dataset'), '{root}') || '{files}',
-    hive_partitioning = true, hive_types = {'market': VARCHAR, 'date': DATE{hour_type}},
+    hive_partitioning = true, hive_types = {'market': 'VARCHAR', 'date': 'DATE'{hour_type}},
     filename = true, file_row_number = true);

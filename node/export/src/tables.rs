@@ -36,7 +36,7 @@ pub(super) fn text(root: &str, market: &str, layout: Layout, recipe: Option<&str
         '\'' => "''".to_owned(),
         letter => letter.to_string(),
     };
-    let (hours, hour_type) = if layout.has_hours() { ("/hour=*", ", 'hour': INTEGER") } else { ("", "") };
+    let (hours, hour_type) = if layout.has_hours() { ("/hour=*", ", 'hour': 'INTEGER'") } else { ("", "") };
     // The root is inserted last, so nothing in it is taken for a placeholder.
     let messages = sql!("messages")
         .replace("{files}", &format!("/{market}/date=*{hours}/*.parquet"))
