@@ -658,6 +658,9 @@ impl WriterStream {
                 owner.arrived.extend((!reported.is_gap).then(|| (owner.merge.next_sequence() - 1, reported.clone())));
                 self.reporter.numbers(reported, now);
             }
+            if let Some((through_ms, order)) = owner.complete_through_ms(now).zip(owner.order.as_mut()) {
+                order.settle(through_ms, now.ms());
+            }
             if let Some((why, pointer)) = owner.order.as_mut().and_then(|order| order.due_unnumbered(now)) {
                 self.reporter.unnumbered(why, pointer, now);
             }

@@ -29,6 +29,8 @@ const WAITING_MAX: usize = 8_192;
 const WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Maximum number of tracked channels. More suggest a channel field that differs in every message.
 const CHANNELS_MAX: usize = 65_536;
+/// Time between two searches for the earliest unreported hole. A feed can have a hole before every message.
+const SETTLE_EVERY_MS: u64 = 50;
 
 #[derive(Debug)]
 pub(crate) struct SequenceOrder {
@@ -45,8 +47,10 @@ pub(crate) struct SequenceOrder {
     unnumbered: UnnumberedWatch,
     /// If set, only these messages need a number. Trades may be rare among the updates of books.
     is_archived: Option<Reader<bool>>,
-    /// When a standby last reviewed its holes.
+    /// When the holes were last reviewed.
     reviewed_ms: u64,
+    /// See [`SequenceOrder::through_ms`].
+    settled_ms: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -73,6 +77,7 @@ impl SequenceOrder {
             unnumbered: UnnumberedWatch::default(),
             is_archived: None,
             reviewed_ms: 0,
+            settled_ms: 0,
         })
     }
 
@@ -174,6 +179,22 @@ impl SequenceOrder {
     /// Returns the due reports of numbers that neither subscription delivered, or that arrived late.
     pub(crate) fn due_reports(&mut self, now: Now) -> Vec<SequenceReport> {
         self.holes.due_reports(self.settings.lost_wait_ms, now.ms())
+    }
+
+    /// Notes the time through which the subscriptions have delivered all that the feed has sent, in Unix ms.
+    pub(crate) fn settle(&mut self, through_ms: u64, now_ms: u64) {
+        if !self.holes.has_unreported() {
+            self.settled_ms = through_ms;
+        } else if now_ms >= self.reviewed_ms + SETTLE_EVERY_MS {
+            self.reviewed_ms = now_ms;
+            self.settled_ms = through_ms.min(self.holes.unreported_from_ms().unwrap_or(u64::MAX)).max(self.settled_ms);
+        }
+    }
+
+    /// Returns the time beyond which the stream must not be called complete while a hole is unreported, in Unix ms. The time does not
+    /// go back, because the hole of a quiet channel can begin hours before the message that reveals it.
+    pub(crate) fn through_ms(&self) -> Option<u64> {
+        self.holes.has_unreported().then_some(self.settled_ms)
     }
 
     /// Returns why the messages have no usable number, with the pointer to it, if that is due to be reported.

@@ -30,6 +30,11 @@ impl EventSummary {
         self.unreported += messages;
     }
 
+    /// Returns the receive time of the first unreported message.
+    pub(crate) fn pending_from_ms(&self) -> Option<u64> {
+        self.read_ms.map(|(from_ms, _)| from_ms)
+    }
+
     /// Returns the count and the range of receive times, if a report is due.
     pub(crate) fn due(&mut self, now_ms: u64) -> Option<(u64, u64, u64)> {
         let rested = self.reported_at_ms.is_none_or(|at_ms| now_ms.saturating_sub(at_ms) >= SUMMED_MS);

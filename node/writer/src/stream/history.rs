@@ -10,6 +10,7 @@ use crate::{
     completeness::GapCause,
     completeness::ReportedGap,
     fill::{Bounds, FetchError},
+    gaps::sequence::SequenceOrder,
     history::{
         Checkpoint, CursorRecord, GapRecord, Hex, History, HistoryEntry, HistoryRecord, POSITIONS_KEY, Receipt,
         TopicOffsets,
@@ -179,6 +180,7 @@ impl WriterStream {
         let of_symbols = [owner.symbols.through_ms(), owner.freezes.through_ms()].into_iter().flatten();
         let through_ms = of_symbols.map(|at_ms| owner.clock.wall_ms(at_ms, now)).fold(through_ms, u64::min);
         let inherited_ms = self.history.inherited_ms.unwrap_or(0).min(through_ms);
+        let through_ms = owner.order.as_ref().and_then(SequenceOrder::through_ms).unwrap_or(u64::MAX).min(through_ms);
         Some(self.reporter.clock.earliest(through_ms, now).max(inherited_ms))
     }
 

@@ -222,6 +222,32 @@ fn messages_of_either_subscription_are_written_in_order_and_the_missing_are_repo
     }
 }
 
+/// Reports are summed, so the second hole waits about ten seconds for its report.
+#[test]
+fn the_stream_is_not_complete_beyond_a_hole_until_the_hole_is_reported() {
+    const HOLES: [usize; 2] = [100, 500];
+    let feed = feed();
+    let mut fixture = Fixture::new();
+    fixture.passes(ALLOWANCE_MS);
+    let through_ms = |fixture: &Fixture| fixture.node.writer.complete_through_ms(defaults::STREAM).unwrap_or(0);
+    let (start_ms, mut former_ms) = (fixture.now_ms, 0);
+    // The server answers a ping in that time.
+    for n in 0..feed.len() + 2_000 {
+        if let Some(payload) = feed.get(n).filter(|_| !HOLES.contains(&n)) {
+            fixture.deliver_own(payload);
+            fixture.deliver_standby(payload);
+        }
+        fixture.passes(EVERY_MS);
+        let reported = fixture.reported("gap");
+        for hole in HOLES.into_iter().filter(|hole| !reported.contains(&name(&feed[*hole]))) {
+            assert!(through_ms(&fixture) <= start_ms + hole as u64 * EVERY_MS, "the hole {hole} at the message {n}");
+        }
+        assert!(through_ms(&fixture) >= std::mem::replace(&mut former_ms, through_ms(&fixture)));
+    }
+    assert_eq!(fixture.reported("gap").len(), 2);
+    assert!(through_ms(&fixture) > start_ms + feed.len() as u64 * EVERY_MS);
+}
+
 /// The holes begin during the allowance, and leave no run of equal messages that is long enough for an alignment.
 #[test]
 fn messages_that_only_an_unaligned_standby_has_are_reported_as_missing() {

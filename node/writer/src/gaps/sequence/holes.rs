@@ -119,6 +119,17 @@ impl SequenceHoles {
         self.holes.iter().map(|((channel, from), hole)| SequenceRange { channel: *channel, from: *from, to: hole.to })
     }
 
+    /// Returns whether a hole waits for its numbers or for its report.
+    pub(super) fn has_unreported(&self) -> bool {
+        !self.unreported.is_empty() || self.lost.summed.pending_from_ms().is_some()
+    }
+
+    /// Returns the earliest time in which such a hole can lie, in Unix ms.
+    pub(super) fn unreported_from_ms(&self) -> Option<u64> {
+        let awaited = self.unreported.iter().filter_map(|(_, key)| Some(self.holes.get(key)?.read_ms.0));
+        awaited.chain(self.lost.summed.pending_from_ms()).min()
+    }
+
     /// Forgets the holes found before this time, and anything that was to be reported: another node reports them.
     pub(super) fn forget_before(&mut self, since_ms: u64) {
         while let Some((_, key)) = self.unreported.pop_front_if(|(found_ms, _)| *found_ms < since_ms) {
