@@ -196,6 +196,20 @@ fn a_part_gets_its_fill_and_a_late_message_and_is_kept_when_kafka_has_lost_it() 
 }
 
 #[test]
+fn a_deleted_part_is_not_written_again_from_some_of_its_records() {
+    let mut past = Past::start();
+    past.record(0..200, 0);
+    past.checkpoint(200);
+    past.export(0);
+    let (bootstrap, topic) = (Broker::shared().bootstrap(), &past.recording.cluster);
+    (0..3).for_each(|partition| tampering::remove_share(bootstrap, topic, partition, 0.15));
+    fs::remove_dir_all(past.parts()[0].parent().unwrap()).unwrap();
+    let printed = past.export(1);
+    assert!(printed.contains("T220000Z.parquet is missing") && printed.contains("waiting cannot help"), "{printed}");
+    assert_eq!(past.counts(), json!([["180"], ["180"]]));
+}
+
+#[test]
 fn a_full_disk_a_kill_and_a_second_run_leave_no_part_that_looks_finished() {
     let mut past = Past::start();
     past.record((0..200).filter(|minute| *minute != 70), 64);

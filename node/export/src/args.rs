@@ -10,9 +10,10 @@ use anyhow::{Result, ensure};
 use twinfeed_kafka::verdict::{MessageKind, Question};
 use twinfeed_model::message_match::Pointer;
 
-use super::{layout::Layout, tables};
-
-const DAY_MS: u64 = 86_400_000;
+use super::{
+    layout::{DAY_MS, Layout},
+    tables,
+};
 
 const EXAMPLES: &str = "\
 The exit code is 0 if the period is complete, 1 if the file is written but may lack messages, and 2 if no file is written. With --into, it is 0 \

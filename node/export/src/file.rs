@@ -46,7 +46,7 @@ pub(super) fn export(args: &Args, path: &Path, topics: &Topics) -> Result<bool> 
     }
     let ends = topics.settled_ends(&start.offsets)?;
     drop((progress, catalog));
-    let export = Export { args, topics, evidence: &evidence, question, ends: &ends, excuses_start: false, failure };
+    let export = Export { args, topics, evidence: &evidence, question, ends: &ends, is_continuation: false, failure };
     let Some(destination) = destination else { return print(&export, start, scratch) };
 
     let mut output = destination.begin(args.books).with_context(|| destination.failure())?;

@@ -13,9 +13,9 @@ use std::{
 use anyhow::{Context as _, Result};
 use rdkafka::{Message as _, message::BorrowedMessage};
 use twinfeed_kafka::{
-    checkpoints::{CoverageRow, UnknownReason},
+    checkpoints::CoverageRow,
     kafka::record::complete_through_ms,
-    verdict::{Lack, MessageKind, Question, Verdict, judge},
+    verdict::{MessageKind, Question, Verdict, judge},
 };
 use twinfeed_runtime::clock::wall_ms;
 use twinfeed_writer::history::Intervals;
@@ -47,8 +47,8 @@ pub(super) struct Export<'a> {
     pub(super) question: Question,
     /// The ends of the partitions, from after the evidence was gathered.
     pub(super) ends: &'a Offsets,
-    /// The period follows the creation of its connectors closely, and the time until their subscriptions took effect does not count.
-    pub(super) excuses_start: bool,
+    /// The rows continue those of an earlier part, so the first row after a gap is marked even if the gap lies in that part.
+    pub(super) is_continuation: bool,
     /// What to say if a write fails.
     pub(super) failure: String,
 }
@@ -106,11 +106,8 @@ impl<'a> Export<'a> {
         // A connector with a field for the time has dated its gaps back by the venue's delay already.
         let behind_ms = args.time_field.as_ref().map_or(0, |_| delay_ms.max(0).unsigned_abs());
         let ahead_ms = delay_ms.min(0).unsigned_abs();
-        let mut verdict =
+        let verdict =
             judge(scope, of_streams, &Question { ahead_ms, behind_ms, now_ms: wall_ms(), ..question.clone() });
-        for own in verdict.kinds.values_mut().chain([&mut verdict.overall]).filter(|_| self.excuses_start) {
-            own.findings.retain(|finding| finding.lack != Lack::Unknown(UnknownReason::NotStarted));
-        }
         report.add_verdict(&verdict, of_streams);
         let write = |(symbol, MergedRow { stream, is_after_gap, row }): (String, MergedRow)| {
             let is_before_period = args.books.then_some(!question.is_from_start && row.at_ms < question.window.start);
@@ -286,7 +283,7 @@ impl<'a> Export<'a> {
                 )?;
                 let absent = absent.iter().filter(|gap| gap.from_ms < period.end);
                 let mut continuity = Continuity::new(gaps.iter().chain(absent), &symbol);
-                if args.into.is_some() && !self.question.is_from_start {
+                if self.is_continuation {
                     continuity
                         .continue_from(reading.earlier[index].get(&symbol), period.start.saturating_sub(MARGIN_MS));
                 }

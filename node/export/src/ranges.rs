@@ -129,3 +129,23 @@ pub(super) fn late(
     }
     ranges
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn offsets(of_partitions: &[(i32, i64)]) -> Offsets {
+        of_partitions.iter().map(|(partition, offset)| (("t".to_owned(), *partition), *offset)).collect()
+    }
+
+    #[test]
+    fn each_retained_offset_is_read_in_one_pass() {
+        let starts = offsets(&[(0, 10), (1, 50)]);
+        let mut ranges = Ranges::between(&starts, &offsets(&[(0, 20), (1, 40)]));
+        ranges.include(&Ranges::between(&offsets(&[(0, 15), (1, 0)]), &offsets(&[(0, 25), (1, 60)])), &starts);
+        ranges.include(&Ranges::between(&offsets(&[(0, 30), (2, 0)]), &offsets(&[(0, 31), (2, 9)])), &starts);
+        let first = (starts, offsets(&[(0, 25), (1, 60)]));
+        assert_eq!(ranges.passes(), [first, (offsets(&[(0, 30)]), offsets(&[(0, 31)]))]);
+        assert_eq!((ranges.len(), ranges.covers("t", 0, 10..25), ranges.covers("t", 0, 24..31)), (26, true, false));
+    }
+}

@@ -12,9 +12,10 @@ use super::{
     Args,
     catalog::CheckpointTopics,
     progress::Progress,
+    ranges::Ranges,
     selection::FirstSnapshots,
     stream::{MARGIN_MS, Stream},
-    topics::{Offsets, Topics, distance, stamp_of},
+    topics::{Offsets, Topics, stamp_of},
 };
 
 /// Where the reading begins.
@@ -59,7 +60,8 @@ pub(super) fn find(args: &Args, topics: &Topics, catalog: &CheckpointTopics, per
     };
     let mut wanted: Vec<BTreeSet<String>> = streams.iter().map(listed).collect();
     loop {
-        let mut progress = Progress::begin("Searching for snapshots", distance(&starts, &ends), args.quiet);
+        let mut progress =
+            Progress::begin("Searching for snapshots", Ranges::between(&starts, &ends).len(), args.quiet);
         let mut has_found = false;
         topics.read(&starts, &ends, |message| {
             progress.step();

@@ -284,10 +284,6 @@ pub(super) enum Polled<'a> {
     Nothing,
 }
 
-pub(super) fn distance(starts: &Offsets, ends: &Offsets) -> u64 {
-    starts.iter().filter_map(|(partition, start)| u64::try_from(ends.get(partition)? - start).ok()).sum()
-}
-
 /// Returns a record's header `tf`, decoded and as bytes.
 pub(super) fn stamp_of<'a>(message: &'a BorrowedMessage<'_>) -> Option<(Stamp, &'a [u8])> {
     let header = last_header(message, HEADER_KEY)?;

@@ -186,12 +186,14 @@ impl Market {
             return Ok(());
         }
         let late = self.with_late_rows(round, &window)?;
-        let (mut stale, mut missing) = (Vec::new(), Vec::new());
+        let (mut stale, mut missing, last_ms) = (Vec::new(), Vec::new(), self.parts.keys().next_back().copied());
         for start_ms in layout.starts(&window) {
             let outlook = Outlook::of(&verdict, of_streams, &layout.period(start_ms));
             match self.parts.get_mut(&start_ms) {
                 Some(part) if outlook.has_expired => part.expire(),
                 Some(part) if late.contains(&start_ms) || part.is_stale(&outlook) => stale.push((start_ms, outlook)),
+                // The part was probably moved to an archive, where the next copy would replace it with fewer rows.
+                None if outlook.has_expired && Some(start_ms) < last_ms => {}
                 None if self.due.contains(&start_ms) => missing.push((start_ms, outlook)),
                 _ => {}
             }
@@ -267,15 +269,16 @@ impl Market {
         let period = began_ms.unwrap_or(period.start)..period.end;
         let Some(evidence) = round.evidence.within(&period, args) else { return Ok(None) };
         let (path, failure) = (self.store.files.data_path(start_ms), self.store.failure());
-        let start = Start::of(topics, firsts, period.start)?;
-        let question = Question { is_from_start: began_ms.is_some(), ..args.question(period, *now_ms) };
+        let (start, is_from_start) = (Start::of(topics, firsts, period.start)?, began_ms.is_some());
+        let question =
+            Question { is_from_start, excuses_start: !outlook.lacks_start, ..args.question(period, *now_ms) };
         let export = Export {
             args,
             topics,
             evidence: &evidence,
             question,
             ends,
-            excuses_start: !outlook.lacks_start,
+            is_continuation: !is_from_start,
             failure: failure.clone(),
         };
         let destination =

@@ -33,6 +33,8 @@ pub struct Question {
     pub kinds: Vec<MessageKind>,
     /// The window begins with the recording, whenever that took effect.
     pub is_from_start: bool,
+    /// The window follows the creation of its connectors closely, and the time until their subscriptions took effect does not count.
+    pub excuses_start: bool,
     /// How far the messages' times are known to be ahead of the nodes' clocks, and behind them.
     pub ahead_ms: u64,
     pub behind_ms: u64,
@@ -63,7 +65,8 @@ pub fn judge(scope: &Scope, evidence: &[StreamEvidence], question: &Question) ->
     let Judgement { findings, due_symbols, mut verdict, .. } = judgement;
     verdict.symbols.retain(|name, _| due_symbols.contains(name));
     for ((kind, ..), finding) in findings {
-        verdict.of(kind).findings.push(finding);
+        let is_excused = question.excuses_start && finding.lack == Lack::Unknown(UnknownReason::NotStarted);
+        verdict.of(kind).findings.extend((!is_excused).then_some(finding));
     }
     verdict
 }
