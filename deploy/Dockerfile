@@ -12,7 +12,7 @@ FROM ${DEBIAN} AS certificates
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 
 FROM ${DEBIAN} AS runtime
-ARG VERSION=0.3.0
+ARG VERSION=0.4.0
 ARG TWINFEED_COMMIT=unknown
 LABEL org.opencontainers.image.title="Twinfeed" \
       org.opencontainers.image.description="Streams WebSocket feeds into Kafka, reading each twice and writing each message once" \

@@ -95,6 +95,7 @@ pub static RECIPES: &[Recipe] = &[
     recipe!("feeds", "home-assistant", "json", "State changes in Home Assistant"),
     recipe!("feeds", "hyperliquid", "json", "Hyperliquid trades"),
     recipe!("feeds", "jetstream", "json", "Bluesky events from Jetstream"),
+    recipe!("feeds", "kalshi", "json", "The trades of all Kalshi markets"),
     recipe!("feeds", "kraken", "json", "The executions of a Kraken account"),
     recipe!("feeds", "kraken-book", "json", "Kraken order books"),
     recipe!("feeds", "kraken-futures", "json", "The fills of a Kraken Futures account"),
@@ -103,6 +104,7 @@ pub static RECIPES: &[Recipe] = &[
     recipe!("feeds", "nats", "json", "The messages of a NATS subject"),
     recipe!("feeds", "okx", "json", "The orders of an OKX account"),
     recipe!("feeds", "okx-book", "json", "OKX order books"),
+    recipe!("feeds", "polymarket", "json", "Order books and trades of Polymarket tokens"),
     recipe!("feeds", "slack", "json", "The events of a Slack app"),
     recipe!("feeds", "twitch", "json", "The events of a Twitch channel"),
 ];

@@ -4,13 +4,16 @@
 //! | subject | files |
 //! |---|---|
 //! | defining a key; reading it | `key.rs`; `reader.rs` |
-//! | errors and warnings of validation | `findings.rs` |
+//! | errors and warnings of validation | `findings.rs`; of a misspelt key in `spelling.rs` |
 #![forbid(unsafe_code)]
 
 mod findings;
 mod key;
 mod reader;
+mod spelling;
 
 pub use findings::{KeyError, Warning};
 pub use key::{Importance, Key, KeyKind, KeyTable, References, Secrecy};
 pub use reader::KeyReader;
+#[doc(hidden)]
+pub use spelling::nearest;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use twinfeed_config::{KeyReader, Warning};
 use twinfeed_transform::ConnectRecord;
 
 use crate::{TaskContext, TaskError};
@@ -45,6 +46,18 @@ pub trait Source: Send + Sync {
     #[doc(hidden)]
     fn topic_key(&self) -> Option<TopicKey> {
         None
+    }
+
+    /// Names what is read into a topic, such as a table, given the topic's name before the transforms.
+    #[doc(hidden)]
+    fn origin_of(&self, _topic: &str) -> Option<String> {
+        None
+    }
+
+    /// Returns a warning for each key whose change makes the stored offsets repeat or skip data. Both readers have valid keys.
+    #[doc(hidden)]
+    fn warnings_of_change(&self, _former: &mut KeyReader<'_>, _next: &mut KeyReader<'_>) -> Vec<Warning> {
+        Vec::new()
     }
 
     /// Opens a task that continues after `offsets`, which are those of all the connector's tasks.

@@ -37,8 +37,7 @@ pub const WEBSOCKET_CLASS: ConnectorClass = ConnectorClass::stream(
         KeyTable::new("Kafka Connect framework keys", framework::STREAM_TABLE).in_group(TWINFEED_GROUP),
     ],
 )
-.with_prefixes(&[Key::new(rule_keys::VARIABLE_PREFIX, KeyKind::Text, "Signatures, tokens and HTTP calls.")])
-.with_reserved_prefixes(&["websocket.", "kafka.", "producer."]);
+.with_prefixes(&[Key::new(rule_keys::VARIABLE_PREFIX, KeyKind::Text, "Signatures, tokens and HTTP calls.")]);
 
 /// Returns the class that has this name.
 pub fn find_class(name: &str) -> Option<&'static ConnectorClass> {

@@ -32,7 +32,7 @@ const fn ignored(name: &'static str, same: &'static [&'static str], why: &'stati
 }
 
 const RETRIES: &str = "has no effect: transform and converter errors are deterministic and not retried, and Kafka is retried indefinitely";
-const DEFAULT_GROUP: &str = "would exclude topics from the default group, which covers all remaining topics; only groups listed in topic.creation.groups can select topics";
+const DEFAULT_GROUP: &str = "has no effect: the default group covers all remaining topics; only groups listed in topic.creation.groups can select topics";
 const PROVIDERS: &str = "cannot change how references are resolved; nodes support ${env:…}, ${file:…} and ${directory:…}, restricted by their secrets.* settings";
 const CLIENT: &str = "is a node setting: set it in node.toml under [kafka.properties]";
 
@@ -46,14 +46,13 @@ pub const FOREIGN_KEYS: &[ForeignKey] = &[
         "has no effect: topic.creation.* applies to all topics of a connector",
     ),
     ignored("errors.log.enable", &["false"], "has no effect: every error is logged and reported as an event"),
-    refused("errors.", &[], "is not a known Kafka Connect setting"),
-    refused(
+    ignored(
         "topic.creation.enable",
         &["true"],
-        "is a Kafka Connect worker setting; the equivalent is twinfeed.topic.create=false",
+        "has no effect: it is a setting of a Kafka Connect worker; the equivalent is twinfeed.topic.create=false",
     ),
-    refused("topic.creation.default.include", &[".*"], DEFAULT_GROUP),
-    refused("topic.creation.default.exclude", &[""], DEFAULT_GROUP),
+    ignored("topic.creation.default.include", &[".*"], DEFAULT_GROUP),
+    ignored("topic.creation.default.exclude", &[""], DEFAULT_GROUP),
     ignored(
         "exactly.once.support",
         &[],
@@ -78,8 +77,12 @@ pub const FOREIGN_KEYS: &[ForeignKey] = &[
         PROVIDERS,
     ),
     refused("config.providers.", &[], PROVIDERS),
-    refused("admin.override.", &[], CLIENT),
-    refused("consumer.override.", &[], CLIENT),
+    ignored("admin.override.", &[], "has no effect: the node tunes its admin clients"),
+    refused("admin.override.bootstrap.", &[], CLIENT),
+    refused("admin.override.sasl.", &[], CLIENT),
+    refused("admin.override.security.", &[], CLIENT),
+    refused("admin.override.ssl.", &[], CLIENT),
+    ignored("consumer.override.", &[], "has no effect on this kind of connector"),
 ];
 
 /// Returns the rule for `name`, if there is one.
@@ -99,7 +102,7 @@ mod tests {
         }
         let fate = |name: &str| foreign_key(name).map(|key| key.fate);
         assert_eq!(fate("errors.log.enable"), Some(KeyHandling::Ignored));
-        assert_eq!(fate("errors.deadletterqueue.other"), Some(KeyHandling::Refused));
+        assert_eq!(fate("admin.override.ssl.key.password"), Some(KeyHandling::Refused));
         assert_eq!(fate("transformers"), None);
     }
 }

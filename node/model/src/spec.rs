@@ -23,6 +23,7 @@ mod options;
 mod policy;
 mod records;
 mod registry;
+mod released_variables;
 mod request;
 mod rules;
 mod settings;
@@ -74,6 +75,7 @@ pub use options::FeedOptions;
 pub use policy::{PartitionChoice, RecordPolicy};
 pub use records::{RecordSpec, TopicsByValue};
 pub use registry::{RegistryLogin, RegistrySpec};
+pub use released_variables::{NamedVariable, Variable};
 pub use request::RequestSpec;
 pub use rules::FeedRules;
 pub use rules::{ChannelSpec, CursorSpec, SplitSpec};
@@ -81,10 +83,13 @@ use symbol_template::SymbolItem;
 pub use symbol_template::SymbolTemplate;
 pub use symbols::*;
 pub use task::{TASKS_PER_CONNECTOR_MAX, TaskSpec, TopicSelection, is_resolved};
-pub use templates::NamedVariable;
+#[doc(hidden)]
+pub use templates::VariableSpec;
 pub use topic::{TopicGroup, TopicSettings, TopicSpec, check_topic_name};
 pub use transport::TransportSpec;
-pub use variables::{Hash, HttpCall, JwtAlgorithm, SigningKey, Variable};
+#[doc(hidden)]
+pub use variables::{Computation, SignatureAlgorithm};
+pub use variables::{Hash, HttpCall, JwtAlgorithm, SigningKey};
 
 /// A connector as the data plane needs it.
 #[derive(Debug, Clone, PartialEq, Eq)]

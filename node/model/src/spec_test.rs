@@ -115,7 +115,7 @@ fn typos_are_found_regardless_of_case_and_separators() {
         let found = errors(&[(key, "1")]);
         assert_eq!(found[0].hint, format!("did you mean {meant}?"), "{key}: {found:?}");
     }
-    for key in ["websocket.nonsense", "kafka.nonsense", "producer.linger.ms", "topic.creation.default.nonsense.x"] {
+    for key in ["topic.creation.default.nonsense.x", "topic.creation.defualt.partitions", "errors.tolerence"] {
         assert_eq!(errors(&[(key, "1")])[0].key, key);
     }
 }
@@ -189,8 +189,6 @@ fn records_go_where_routers_send_them() {
 #[test]
 fn keys_that_would_change_records_are_refused_with_the_reason() {
     for (key, value) in [
-        ("topic.creation.default.include", "t"),
-        ("topic.creation.enable", "false"),
         ("config.providers", "file,vault"),
         ("config.providers.file.class", "org.apache.kafka.common.config.provider.EnvVarConfigProvider"),
         ("config.providers.file.param.allowed.paths", "/etc"),
@@ -213,6 +211,16 @@ fn keys_that_cannot_change_a_record_are_ignored_and_say_so() {
         ("config.action.reload", "none"),
         ("offsets.storage.topic", "x"),
         ("connector.plugin.version", "1"),
+        ("topic.creation.default.include", "t"),
+        ("topic.creation.enable", "false"),
+        ("topic.creation.unlisted.partitions", "3"),
+        ("topic.creation.partitions", "3"),
+        ("admin.override.request.timeout.ms", "1"),
+        ("consumer.override.max.poll.records", "1"),
+        ("errors.deadletterqueue.other", "1"),
+        ("websocket.nonsense", "1"),
+        ("kafka.bootstrap.servers", "k:9092"),
+        ("producer.linger.ms", "1"),
     ] {
         let (_, warnings) = parsed(&[(key, value)]);
         assert_eq!((warnings.len(), warnings[0].key.as_str()), (1, key), "{warnings:?}");
@@ -254,7 +262,7 @@ fn groups_of_topics_are_checked_in_kafkas_words_and_all_at_once() {
         ("topic.creation.b.exclude", "Invalid regex: "),
         ("topic.creation.b.replication.factor", "Not a number of type INT"),
         ("topic.creation.b.cleanup.policy", "references are not supported in this key"),
-        ("topic.creation.c.partitions", "topic.creation.groups does not list c"),
+        ("topic.creation.c.partitions", "Unknown configuration"),
         ("topic.creation.group", "Unknown configuration"),
     ] {
         assert!(found.get(key).is_some_and(|message| message.contains(why)), "{key}: {found:#?}");

@@ -152,7 +152,10 @@ impl Admin {
         let mut config = with_defaults(&merged.config, &self.defaults);
         let market_warning = markets::keep_membership(&snapshot.state, stored, &mut config);
         markets::check_membership(caller, &snapshot.state, name, &config)?;
-        let (next, warnings) = self.validate(name, &config).await?;
+        let (next, mut warnings) = self.validate(name, &config).await?;
+        if let Validated::Tasks(next) = &next {
+            warnings.extend(next.warnings_of_change(&stored.config, &config));
+        }
         // A configuration merged with one revision must not overwrite a later one.
         let expected_revision = if expected == 0 && merged.rests_on_stored { stored.revision } else { expected };
         let (command, effect, warning) = plan_update(&snapshot, stored, &config, &next, expected_revision)?;

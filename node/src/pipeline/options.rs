@@ -62,6 +62,6 @@ pub struct StreamDefinition {
 
 impl StreamDefinition {
     pub(super) fn provider(&self) -> Arc<Provider> {
-        Arc::clone(self.provider.get_or_init(|| Arc::new(Provider::new(self.feed.clone(), self.feed_options.weights))))
+        Arc::clone(self.provider.get_or_init(|| Arc::new(Provider::new(self.feed.clone(), &self.feed_options))))
     }
 }

@@ -35,7 +35,7 @@ pub(super) struct ArchiveSample {
 }
 
 fn provider(settings: &ConnectorSettings, dial: &DialOptions) -> Provider {
-    Provider::new(Subscription::new(settings.spec.feed.clone(), false, dial.clone()), settings.options.weights)
+    Provider::new(Subscription::new(settings.spec.feed.clone(), false, dial.clone()), &settings.options)
 }
 
 /// Fetches the books of the first symbols, once the connections have had time to subscribe.

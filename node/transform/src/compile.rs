@@ -2,11 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use twinfeed_config::KeyReader;
+
 use crate::{
     chain::ChainStage,
     predicates::Predicate,
     section::{Findings, Section, print_list, split_list},
-    transforms::{CLASSES, Class, PACKAGE},
+    transforms::{CLASSES, Class, PACKAGE, keeps_nulls},
 };
 
 const TRANSFORMS: &str = "transforms";
@@ -22,6 +24,7 @@ impl Compiler<'_> {
     pub(crate) fn section(&mut self, prefix: String) -> Section<'_> {
         let mut section = Section::new(self.config, prefix, &mut self.findings);
         section.is_sink = self.is_sink;
+        section.keeps_nulls = self.is_sink && keeps_nulls(&KeyReader::new(self.config, &[]));
         section
     }
 

@@ -44,4 +44,6 @@ pub use message::{Encoded, Fate, Message, Record};
 pub use plugins::{PluginKind, plugins};
 pub use record::{ConnectRecord, Data, Header};
 pub use time::{Calendar, CivilDate};
+#[doc(hidden)]
+pub use transforms::keeps_nulls;
 pub use twinfeed_config::{KeyError, Warning};

@@ -216,7 +216,7 @@ fn moment(text: &str) -> Option<Data> {
     let text = text.replace("\\:", ":");
     let length = text.chars().count();
     let (_, logical, pattern) = MOMENTS.into_iter().find(|(known, ..)| *known == length)?;
-    let ms = DateFormat::compile(pattern).ok()?.parse(&text, 0)?;
+    let (ms, _) = DateFormat::compile(pattern).ok()?.parse(&text, 0)?;
     Some(Data { schema: Some(Arc::new(Schema::logical(logical))), value: Value::Date(ms) })
 }
 

@@ -1,11 +1,11 @@
 //! The configuration keys under one prefix, trimmed, typed and validated like Kafka's `ConfigDef`, with its error messages.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use crate::{KeyError, Warning, java_regex::JavaRegex};
-
-/// Key names removed in Kafka 4. Kafka ignores them silently, so a field meant to be excluded would be written.
-const REMOVED: [(&str, &str); 2] = [("blacklist", "exclude"), ("whitelist", "include")];
 
 /// The errors and warnings that `Chain::compile` collects.
 #[derive(Debug, Default)]
@@ -27,6 +27,8 @@ pub(crate) struct Section<'a> {
     known: Vec<&'a str>,
     /// True if the keys are those of a sink connector.
     pub(crate) is_sink: bool,
+    /// See [`crate::keeps_nulls`].
+    pub(crate) keeps_nulls: bool,
     pub(crate) findings: &'a mut Findings,
 }
 
@@ -45,7 +47,7 @@ pub(crate) fn split_list(text: &str) -> Vec<Arc<str>> {
 
 impl<'a> Section<'a> {
     pub(crate) fn new(config: &'a BTreeMap<String, String>, prefix: String, findings: &'a mut Findings) -> Self {
-        Self { config, prefix, known: Vec::new(), is_sink: false, findings }
+        Self { config, prefix, known: Vec::new(), is_sink: false, keeps_nulls: false, findings }
     }
 
     pub(crate) fn key(&self, name: &str) -> String {
@@ -138,35 +140,45 @@ impl<'a> Section<'a> {
         self.required(name).map(|value| split_list(&value))
     }
 
-    /// Reads a list without empty or duplicate items, as Kafka requires for most lists of names.
+    /// Reads a list of names. It may have empty and repeated items, as in Kafka 3.9; Kafka 4 refuses those.
     pub(crate) fn names(&mut self, name: &'static str, default: Option<&str>) -> Option<Vec<Arc<str>>> {
         let text = match default {
             Some(default) => self.optional(name).unwrap_or_else(|| default.to_owned()),
             None => self.required(name)?,
         };
         let values = split_list(&text);
-        let is_twice = |(position, value): (usize, &Arc<str>)| values[..position].contains(value);
-        let why = if values.is_empty() && default.is_none() {
-            "must not be empty. Valid values include: any non-empty value"
-        } else if values.iter().enumerate().any(is_twice) {
-            "values must not be duplicated."
-        } else if values.iter().any(|value| value.is_empty()) {
-            "values must not be empty."
-        } else {
-            return Some(values);
-        };
-        self.error(name, format!("Configuration '{name}' {why}"), "");
-        None
+        if values.is_empty() && default.is_none() {
+            let why = "must not be empty. Valid values include: any non-empty value";
+            self.error(name, format!("Configuration '{name}' {why}"), "");
+            return None;
+        }
+        if values.iter().collect::<BTreeSet<_>>().len() < values.len() || values.iter().any(|value| value.is_empty()) {
+            self.warn(name, "has an empty or repeated item, which Kafka 4 refuses");
+        }
+        Some(values)
+    }
+
+    /// Returns the name under which a renamed key is given, and warns of the old name. The new name takes precedence.
+    pub(crate) fn renamed(&mut self, old: &'static str, new: &'static str) -> &'static str {
+        let (has_old, has_new) = (self.raw(old).is_some(), self.raw(new).is_some());
+        if has_old {
+            let effect = if has_new { "has no effect beside" } else { "works, but is deprecated in favour of" };
+            self.warn(old, format!("{effect} its successor {}", self.key(new)));
+        }
+        if has_old && !has_new { old } else { new }
+    }
+
+    /// Returns whether a null becomes the default of its schema.
+    pub(crate) fn uses_defaults(&mut self) -> bool {
+        self.flag("replace.null.with.default", !self.keeps_nulls)
+    }
+
+    pub(crate) fn warn(&mut self, name: &str, message: impl Into<String>) {
+        self.findings.warn(self.key(name), message);
     }
 
     /// Warns about keys that were never read. Connect ignores them, so a misspelt mask would silently mask nothing.
-    pub(crate) fn warn_of_unknown(mut self, class: &str) {
-        for (old, new) in REMOVED {
-            if self.known.contains(&new) && self.raw(old).is_some() {
-                let message = format!("Configuration {} has no effect since Kafka 4", self.key(old));
-                self.error(old, message, format!("use {new}"));
-            }
-        }
+    pub(crate) fn warn_of_unknown(self, class: &str) {
         let unknown = self.config.keys().filter_map(|key| Some((key, key.strip_prefix(&self.prefix)?)));
         for (key, name) in unknown.filter(|(_, name)| !self.known.contains(name)) {
             let hint = nearest(name, &self.known).map(|near| format!("; did you mean {near}?")).unwrap_or_default();

@@ -52,19 +52,13 @@ fn every_wrong_key_is_named_at_once() {
         ("value.converter", "com.example.XmlConverter"),
         ("twinfeed.value.format", "xml"),
         ("transforms.c.type", "~ReplaceField$Value"),
-        ("transforms.c.blacklist", "secret"),
+        ("transforms.c.renames", "secret"),
     ];
     let errors = Chain::compile(&config(&keys)).unwrap_err();
     let named: Vec<&str> = errors.iter().map(|error| error.key.as_str()).collect();
     assert_eq!(
         named,
-        [
-            "transforms.a.spec",
-            "transforms.b.type",
-            "transforms.c.blacklist",
-            "twinfeed.value.format",
-            "value.converter"
-        ]
+        ["transforms.a.spec", "transforms.b.type", "transforms.c.renames", "twinfeed.value.format", "value.converter"]
     );
     assert!(errors[1].hint.contains("Cast$Key") && errors[4].hint.contains("JsonConverter"), "{errors:#?}");
 }
@@ -87,7 +81,8 @@ fn the_header_that_takeovers_read_cannot_be_forged() {
 
 #[test]
 fn ineffective_and_unworkable_settings_cause_warnings() {
-    let cases: [(Keys<'_>, &str, &str); 6] = [
+    let cases: [(Keys<'_>, &str, &str); 7] = [
+        (&[("transforms.a.whitelist", "y")], "transforms.a.whitelist", "its successor transforms.a.include"),
         (&[("transforms.a.exclud", "x")], "transforms.a.exclud", "did you mean exclude?"),
         (&[("transforms.b.type", "x")], "transforms.b.type", "does not list b"),
         (&[("value.converter", "String")], "value.converter", "as Java prints it"),

@@ -96,6 +96,11 @@ fn compare(case: &Value) -> Option<String> {
         let is_refused = errors.iter().any(|error| error.message.contains(refused));
         return (!is_refused).then(|| format!("{errors:#?}\ninstead of {refused}"));
     }
+    if let Some(warned) = ours["warned"].as_str() {
+        let is_warned =
+            compiled.as_ref().is_ok_and(|chain| chain.warnings().iter().any(|it| it.message.contains(warned)));
+        return (!is_warned).then(|| format!("{compiled:#?}\ninstead of {warned}"));
+    }
     let chain = match (compiled, case["errors"].is_null(), case["start"]["message"].as_str()) {
         (Err(errors), false, _) => return compare_errors(&case["errors"], &errors),
         (Err(errors), _, Some(start)) if errors.iter().any(|error| error.message == start) => return None,

@@ -216,3 +216,43 @@ fn the_metadata_of_debeziums_envelope_becomes_fields_headers_and_the_topic() {
     let keys = [("add.fields", "op, table:from, source.table, lsn"), ("add.headers", "op"), ("route.by.field", "id")];
     assert_eq!(unwrapped(&keys)[..2], ["x Struct{id=x,__op=c,__from=a,__source_table=a} __op=c", "x null __op=d"]);
 }
+
+#[test]
+fn a_time_that_a_pattern_would_change_is_a_bad_record() {
+    let converter = |target: &str, format: &str| {
+        let class = ("transforms.a.type", "org.apache.kafka.connect.transforms.TimestampConverter$Value");
+        sink(&[
+            PLAIN,
+            ("transforms", "a"),
+            class,
+            ("transforms.a.target.type", target),
+            ("transforms.a.format", format),
+        ])
+    };
+    // The pattern, whether it gets a warning, a text, and its time unless it is bad.
+    for (format, is_warned, text, expected) in [
+        ("HH:mm:ss.SSSSSS", true, "07:08:09.654321", None),
+        ("HH:mm:ss.SSSSSS", true, "07:08:09.000321", None),
+        ("HH:mm:ss.SSSSSS", true, "00:00:09.000000", Some(9_000)),
+        ("HH:mm:ss.SSS", false, "07:08:09.654321", None),
+        ("HH:mm:ss.SSS", false, "07:08:09.5", None),
+        ("HH:mm:ss.SSS", false, "00:00:09.500", Some(9_500)),
+        ("yyyy-MM-dd", false, "1970-02-30", None),
+        ("yyyy-MM-dd", false, "1970-13-01", None),
+        ("yyyy-MM-dd HH:mm", false, "1970-01-01 24:00", Some(86_400_000)),
+        ("yyyy-MM-dd HH:mm", false, "1970-01-01 25:00", None),
+        ("yyyy-mm-dd", true, "1970-03-15", None),
+        ("yyyy-MM-DD", true, "1970-03-15", None),
+        ("hh:mm", true, "12:30", None),
+        ("hh:mm", true, "13:00", Some(46_800_000)),
+        ("hh:mm a", false, "12:00 AM", Some(0)),
+    ] {
+        let chain = converter("unix", format);
+        assert_eq!(chain.warnings().iter().any(|it| it.key == "transforms.a.format"), is_warned, "{format}");
+        let found = decode(&chain, &format!("{text:?}")).map(|record| json(&record));
+        assert_eq!(found.ok(), expected.map(|ms: i64| ms.to_string()), "{text} as {format}");
+    }
+    let printing = converter("string", "ss.SSSSSS");
+    assert!(decode(&printing, "9654").unwrap_err().message.contains("as 09.000654"));
+    assert_eq!(json(&decode(&printing, "9000").unwrap()), r#""09.000000""#);
+}

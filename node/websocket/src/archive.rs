@@ -9,12 +9,12 @@ use twinfeed_model::{
     reply::ReplyTemplate,
     spec::{ArchiveSpec, CHANNEL},
 };
-use twinfeed_net::{IdleConnections, Redactor};
+use twinfeed_net::Redactor;
 use twinfeed_writer::fill::{ArchiveItem, ArchivePage, ArchiveRange, ArchiveRequest, FetchError};
 
 use super::{
     escaping::Place,
-    http_request::{Placeholders, RequestError, in_json_string, send},
+    http_request::{Placeholders, RequestContext, RequestError, in_json_string, send},
     session::Subscription,
 };
 
@@ -30,12 +30,12 @@ pub async fn fetch_page(
     spec: &ArchiveSpec,
     request: &ArchiveRequest,
 ) -> Result<ArchivePage, FetchError> {
-    Ok(request_page(feed, &IdleConnections::default(), spec, request).await?)
+    Ok(request_page(feed, &RequestContext::new(feed, &Default::default()), spec, request).await?)
 }
 
 pub(super) async fn request_page(
     feed: &Subscription,
-    idle: &IdleConnections,
+    context: &RequestContext,
     spec: &ArchiveSpec,
     request: &ArchiveRequest,
 ) -> Result<ArchivePage, RequestError> {
@@ -47,7 +47,7 @@ pub(super) async fn request_page(
     values.set("{page}", &page);
 
     let sent = spec.latest.as_ref().filter(|_| request.range == ArchiveRange::Latest).unwrap_or(&spec.request);
-    let response = send(feed, idle, sent, &values, RESPONSE_BYTES_MAX).await?;
+    let response = send(feed, context, sent, &values, RESPONSE_BYTES_MAX).await?;
     let items = items_of(spec, &values, &response.body).map_err(|why| response.error(sent, &why))?;
     let filter = feed.spec.rules.messages.filter.as_ref();
     let archive_item = |item: &&str| {

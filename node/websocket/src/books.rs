@@ -6,11 +6,10 @@ use twinfeed_model::{
     frame::{Frame, FrameKind},
     spec::BookSpec,
 };
-use twinfeed_net::IdleConnections;
 use twinfeed_runtime::clock::wall_ns;
 
 use super::{
-    http_request::{Placeholders, RequestError, send},
+    http_request::{Placeholders, RequestContext, RequestError, send},
     session::Subscription,
 };
 
@@ -19,17 +18,17 @@ use super::{
 /// # Errors
 /// The request has failed, or its response is not a book with a number.
 pub async fn fetch_book(feed: &Subscription, spec: &BookSpec, symbol: &str) -> Result<(u64, Frame), RequestError> {
-    request_book(feed, &IdleConnections::default(), spec, symbol).await
+    request_book(feed, &RequestContext::new(feed, &Default::default()), spec, symbol).await
 }
 
 pub(super) async fn request_book(
     feed: &Subscription,
-    idle: &IdleConnections,
+    context: &RequestContext,
     spec: &BookSpec,
     symbol: &str,
 ) -> Result<(u64, Frame), RequestError> {
     let response =
-        send(feed, idle, &spec.request, &Placeholders::of_symbol(symbol), feed.spec.message_bytes_max).await?;
+        send(feed, context, &spec.request, &Placeholders::of_symbol(symbol), feed.spec.message_bytes_max).await?;
     let json = std::str::from_utf8(&response.body).ok().filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok());
     let message = json.map(|json| spec.message(symbol, json.trim()));
     let found = message.and_then(|message| Some((spec.number_of_book(message.as_bytes())?, message)));

@@ -121,7 +121,8 @@ async fn take_turn(target: DialTarget<'_>, options: &DialOptions, host: &str, is
 async fn limited_host(target: DialTarget<'_>, options: &DialOptions) -> Result<String, Error> {
     // The host does not depend on the token, so a dummy is enough.
     let options = options.with_token(Some("x"));
-    let mut values = Values::new(&target.spec.rules.variables, options.secret_reader()).await?;
+    let mut values =
+        Values::new(&target.feed_options.variables_with(&target.spec.rules), options.secret_reader()).await?;
     let url = values.template(&target.url.text, options.secret_reader()).await?.literal();
     let of_call = || values.calls().find_map(|(_, call, _)| Endpoint::parse_http(call.url.literal().expose()));
     let endpoint = Endpoint::parse(url.expose()).ok().or_else(of_call).ok_or_else(|| Error::invalid_url(target.url))?;
@@ -164,7 +165,7 @@ async fn open_authenticated(target: DialTarget<'_>, options: &DialOptions, host:
 async fn open(target: DialTarget<'_>, options: &DialOptions, host: &str) -> Result<Dialed, Error> {
     let began = Instant::now();
     let spec = target.spec;
-    let mut values = Values::new(&spec.rules.variables, options.secret_reader()).await?;
+    let mut values = Values::new(&target.feed_options.variables_with(&spec.rules), options.secret_reader()).await?;
     values.cursor = target.cursor.map(str::to_owned);
     let outgoing = OutgoingMessages::resolve(spec, target.feed_options, &mut values, options.secret_reader()).await?;
     let decoder = Decoder::new(spec, options.secret_reader()).await?;

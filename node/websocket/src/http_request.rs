@@ -8,7 +8,7 @@ use http::StatusCode;
 use twinfeed_model::{
     feed_url::Endpoint,
     secret::{Secret, TOKEN_REFERENCE},
-    spec::{NamedVariable, RequestSpec},
+    spec::{FeedOptions, RequestSpec, VariableSpec},
     template::{Piece, Template},
 };
 use twinfeed_net::{Error, HttpError, IdleConnections, Redactor, Request, response::excerpt};
@@ -138,10 +138,22 @@ impl Placeholders {
     }
 }
 
+/// What the requests of one connector share.
+pub(super) struct RequestContext {
+    idle: IdleConnections,
+    variables: Vec<VariableSpec>,
+}
+
+impl RequestContext {
+    pub(super) fn new(feed: &Subscription, options: &FeedOptions) -> Self {
+        Self { idle: IdleConnections::default(), variables: options.variables_with(&feed.spec.rules) }
+    }
+}
+
 /// Sends the request, and returns its response if the status is successful.
 pub(super) async fn send(
     feed: &Subscription,
-    idle: &IdleConnections,
+    RequestContext { idle, variables }: &RequestContext,
     spec: &RequestSpec,
     placeholders: &Placeholders,
     response_bytes_max: usize,
@@ -151,7 +163,7 @@ pub(super) async fn send(
         return Err(RequestError::new(format!("a value for {url} looks like a reference to a secret")));
     }
     let client = client_for(&feed.dial, &feed.spec);
-    let variables = used_variables(spec, &feed.spec.rules.variables, placeholders);
+    let variables = used_variables(spec, variables, placeholders);
     let bearer = match feed.spec.login.oauth2.as_ref().filter(|_| spec.uses(TOKEN_REFERENCE)) {
         Some(oauth2) => Some(feed.dial.bearer(oauth2, client).await?),
         None => None,
@@ -202,7 +214,7 @@ pub(super) async fn send(
 }
 
 /// Returns the variables that the request needs, with the placeholders filled in. The others may make calls of their own.
-fn used_variables(spec: &RequestSpec, all: &[NamedVariable], placeholders: &Placeholders) -> Vec<NamedVariable> {
+fn used_variables(spec: &RequestSpec, all: &[VariableSpec], placeholders: &Placeholders) -> Vec<VariableSpec> {
     let names = |template: &Template| template.variables().map(str::to_owned).collect::<Vec<_>>();
     let templates = spec.texts().filter_map(|text| Template::parse(text).ok());
     let mut wanted: BTreeSet<String> = templates.flat_map(|template| names(&template)).collect();

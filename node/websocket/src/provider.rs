@@ -1,4 +1,4 @@
-//! Sends one connector's requests for books and to the archive, within the budgets of their hosts (docs/request-limits.md).
+//! Sends one connector's requests for books and to the archive, within the budgets of their hosts (docs/markets.md).
 
 use std::{
     collections::BTreeSet,
@@ -8,15 +8,17 @@ use std::{
 use http::StatusCode;
 use twinfeed_model::{
     frame::Frame,
-    spec::{ArchiveSpec, BookSpec, RequestSpec, RequestWeights},
+    spec::{ArchiveSpec, BookSpec, FeedOptions, RequestSpec, RequestWeights},
 };
-use twinfeed_net::{
-    IdleConnections,
-    budget::{Budgets, Pause, Priority, RequestCost},
-};
+use twinfeed_net::budget::{Budgets, Pause, Priority, RequestCost};
 use twinfeed_writer::fill::{ArchivePage, ArchiveRequest, FetchError};
 
-use super::{archive::request_page, books::request_book, http_request::RequestError, session::Subscription};
+use super::{
+    archive::request_page,
+    books::request_book,
+    http_request::{RequestContext, RequestError},
+    session::Subscription,
+};
 
 /// The statuses with which venues limit or ban an address.
 const LIMITING: [StatusCode; 3] = [StatusCode::FORBIDDEN, StatusCode::IM_A_TEAPOT, StatusCode::TOO_MANY_REQUESTS];
@@ -24,7 +26,7 @@ const LIMITING: [StatusCode; 3] = [StatusCode::FORBIDDEN, StatusCode::IM_A_TEAPO
 pub struct Provider {
     feed: Subscription,
     weights: RequestWeights,
-    idle: IdleConnections,
+    context: RequestContext,
     permissions: Mutex<Permissions>,
 }
 
@@ -43,8 +45,13 @@ impl Permissions {
 }
 
 impl Provider {
-    pub fn new(feed: Subscription, weights: RequestWeights) -> Self {
-        Self { feed, weights, idle: IdleConnections::default(), permissions: Mutex::default() }
+    pub fn new(feed: Subscription, options: &FeedOptions) -> Self {
+        Self {
+            context: RequestContext::new(&feed, options),
+            feed,
+            weights: options.weights,
+            permissions: Mutex::default(),
+        }
     }
 
     /// Waits until a book may be requested. The writer then holds a symbol, and asks for [`Self::book`].
@@ -55,13 +62,13 @@ impl Provider {
 
     pub async fn book(&self, spec: &BookSpec, symbol: &str) -> Result<(u64, Frame), FetchError> {
         self.budgets().check(&self.host(&spec.request)).map_err(|pause| paused(&spec.request, pause))?;
-        self.judge(&spec.request, symbol, request_book(&self.feed, &self.idle, spec, symbol).await).await
+        self.judge(&spec.request, symbol, request_book(&self.feed, &self.context, spec, symbol).await).await
     }
 
     /// Waits for a turn, and sends one request to the archive.
     pub async fn page(&self, spec: &ArchiveSpec, request: &ArchiveRequest) -> Result<ArchivePage, FetchError> {
         self.turn(&spec.request, self.weights.archive, Priority::Fill).await?;
-        self.judge(&spec.request, &request.symbol, request_page(&self.feed, &self.idle, spec, request).await).await
+        self.judge(&spec.request, &request.symbol, request_page(&self.feed, &self.context, spec, request).await).await
     }
 
     fn budgets(&self) -> &Budgets {

@@ -1,5 +1,5 @@
 //! The subscription messages of one connection: which to send next, what the server's answers mean, and what to do about
-//! rejected and silent symbols (docs/symbols.md). Pure: time is an argument. `protocol` owns it.
+//! rejected and silent symbols (docs/markets.md). Pure: time is an argument. `protocol` owns it.
 //!
 //! A message waits for the answer to the one before, so an answer normally belongs to the last message. A server that
 //! answers once for each symbol is still answering when the next message is sent, but its answers name their symbols.

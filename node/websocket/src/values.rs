@@ -9,7 +9,7 @@ use twinfeed_model::{
     message_match::Pointer,
     rule_keys::VARIABLE_PREFIX,
     secret::Secret,
-    spec::{HttpCall, NamedVariable, SigningKey, Variable},
+    spec::{Computation, HttpCall, SigningKey, VariableSpec},
     template::{Piece, Reference, ServerMessages, Template, TimeFormat},
 };
 use twinfeed_net::{Error, Redactor, SecretReader};
@@ -24,7 +24,7 @@ use super::{
 #[derive(Default)]
 pub(super) struct Values {
     /// With their secrets resolved.
-    variables: Vec<NamedVariable>,
+    variables: Vec<VariableSpec>,
     responses: BTreeMap<String, Bytes>,
     pub(super) greeting: Bytes,
     pub(super) cursor: Option<String>,
@@ -33,7 +33,7 @@ pub(super) struct Values {
 }
 
 impl Values {
-    pub(super) async fn new(variables: &[NamedVariable], secrets: SecretReader<'_>) -> Result<Self, Error> {
+    pub(super) async fn new(variables: &[VariableSpec], secrets: SecretReader<'_>) -> Result<Self, Error> {
         let mut values = Self::default();
         for mut named in variables.iter().cloned() {
             for template in named.variable.templates_mut() {
@@ -62,7 +62,7 @@ impl Values {
     /// Returns the HTTP calls, each after those that it uses, and whether each follows the greeting.
     pub(super) fn calls(&self) -> impl Iterator<Item = (&str, &HttpCall, bool)> {
         self.variables.iter().filter_map(|named| match &named.variable {
-            Variable::Http(call) => Some((named.name.as_str(), call, named.follows_greeting)),
+            Computation::Http(call) => Some((named.name.as_str(), call, named.follows_greeting)),
             _ => None,
         })
     }
@@ -98,7 +98,7 @@ impl Values {
 
 /// The values of one message or request: it has one time, one counter value and one value of each variable.
 pub(super) struct Moment<'a> {
-    variables: &'a [NamedVariable],
+    variables: &'a [VariableSpec],
     responses: &'a BTreeMap<String, Bytes>,
     greeting: &'a [u8],
     cursor: Option<&'a str>,
@@ -187,17 +187,21 @@ impl Moment<'_> {
         }
         let named = self.variables.iter().find(|named| named.name == name).ok_or("it is not defined")?;
         let value = match &named.variable {
-            Variable::Http(call) => {
+            Computation::Http(call) => {
                 let body = self.responses.get(name).ok_or("it has not been called on this connection")?;
                 let Some(pointer) = pointer.or(call.pointer.as_ref()) else { return Ok(body.trim_ascii().to_vec()) };
                 return member(body, pointer).ok_or_else(|| format!("the response has no {pointer}"));
             }
-            Variable::Random => Encoding::Hex.encode(&rand::random::<[u8; 16]>()),
-            Variable::Digest { key, message, hash, encoding } => {
+            Computation::Random => Encoding::Hex.encode(&rand::random::<[u8; 16]>()),
+            Computation::Digest { key, message, hash, encoding } => {
                 let key = key.as_ref().map(|key| self.key(key)).transpose()?;
                 encoding.encode(&signing::digest(*hash, key.as_deref(), &self.bytes(message, Place::Verbatim)?))
             }
-            Variable::Jwt { key, algorithm, header, claims } => {
+            Computation::Signature { key, message, algorithm, encoding } => {
+                let (key, message) = (self.key(key)?, self.bytes(message, Place::Verbatim)?);
+                encoding.encode(&signing::signature(*algorithm, &key, &message).map_err(|error| error.to_string())?)
+            }
+            Computation::Jwt { key, algorithm, header, claims } => {
                 let header = self.bytes(header, Place::Message)?;
                 let claims = self.bytes(claims, Place::Message)?;
                 signing::jwt(*algorithm, &self.key(key)?, &header, &claims).map_err(|error| error.to_string())?

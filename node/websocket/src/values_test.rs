@@ -15,9 +15,12 @@ async fn values(keys: &[(&str, &str)]) -> Values {
         Config::from([("websocket.url", "ws://h/"), ("kafka.topic", "t")].map(|(k, v)| (k.into(), v.into())));
     config.extend(keys.iter().map(|(key, value)| (format!("{VARIABLE_PREFIX}{key}"), (*value).to_owned())));
     let (settings, _) = ConnectorSettings::parse("c", &config).expect("valid");
-    Values::new(&settings.spec.feed.rules.variables, crate::DialOptions::default().secret_reader())
-        .await
-        .expect("no references to secrets")
+    Values::new(
+        &settings.options.variables_with(&settings.spec.feed.rules),
+        crate::DialOptions::default().secret_reader(),
+    )
+    .await
+    .expect("no references to secrets")
 }
 
 fn message(values: &mut Values, text: &str, at_ms: u64) -> Result<String, String> {
@@ -136,6 +139,29 @@ async fn tokens_verify_with_the_public_key_of_each_algorithm() {
         assert_eq!(parts[1], br#"{"exp":121}"#);
         let signed = token.rsplit_once('.').expect("three parts").0;
         UnparsedPublicKey::new(verification, public).verify(signed.as_bytes(), &parts[2]).expect(algorithm);
+    }
+}
+
+#[tokio::test]
+async fn signatures_verify_with_the_public_key_of_each_algorithm() {
+    let ed = rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).expect("a key");
+    let rsa = RsaKeyPair::generate(KeySize::Rsa2048).expect("a key");
+    let der = String::from_utf8(Encoding::Base64.encode(rsa.as_der().expect("DER").as_ref())).expect("ascii");
+    let rsa_pem = format!("-----BEGIN PRIVATE KEY-----\n{der}\n-----END PRIVATE KEY-----");
+    let cases: [(_, _, &dyn signature::VerificationAlgorithm, &[u8]); 3] = [
+        ("PS256", &rsa_pem, &signature::RSA_PSS_2048_8192_SHA256, rsa.public_key().as_ref()),
+        ("RS256", &rsa_pem, &signature::RSA_PKCS1_2048_8192_SHA256, rsa.public_key().as_ref()),
+        ("EdDSA", &ed.serialize_pem(), &signature::ED25519, ed.public_key_raw()),
+    ];
+    for (algorithm, key, verification, public) in cases {
+        let keys = |key| {
+            [("s.type", "signature"), ("s.algorithm", algorithm), ("s.key", key), ("s.message", "${time:ms}GET/")]
+        };
+        let text = message(&mut values(&keys(key.as_str())).await, "${var:s}", 7).expect(algorithm);
+        let signature = Encoding::Base64.decode(text.as_bytes()).expect("base64");
+        UnparsedPublicKey::new(verification, public).verify(b"7GET/", &signature).expect(algorithm);
+        let refusal = message(&mut values(&keys("canary")).await, "${var:s}", 7).expect_err(algorithm);
+        assert!(refusal.ends_with(&format!("is not an unencrypted private key for {algorithm}")), "{refusal}");
     }
 }
 

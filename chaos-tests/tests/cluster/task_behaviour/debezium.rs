@@ -16,6 +16,7 @@ fn assert_copied(mut source: Value, [from, to]: [&Database; 2], schema: &str, se
     let common = json!({
         "database.hostname": "127.0.0.1", "database.port": port, "database.user": from.user(), "database.password": from.password(),
         "topic.prefix": ours.name("cdc"), "table.include.list": format!("{schema}.t"),
+        "value.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter.replace.null.with.default": "false",
     });
     source.as_object_mut().unwrap().extend(common.as_object().unwrap().clone());
     let topic = format!("cdc.{schema}.t");
@@ -47,12 +48,12 @@ fn the_copy_of_a_postgres_table_equals_it() {
         database.sql(
             "create table t (id int primary key, name text, at timestamp, millis timestamp(3), zoned timestamptz, day date,
                 clock time, short time(3), span interval, amount numeric(9, 2), exact numeric, flag bit, bits bit(10),
-                place point, tag uuid, document jsonb, numbers int[], raw bytea)",
+                place point, tag uuid, document jsonb, numbers int[], raw bytea, absent int default 7)",
         );
     }
     let row = r"'ä', '1969-12-31 23:59:59.999999', '2024-03-10 02:30:00.123', '2024-11-03 01:30:00.000001-04', '1500-01-01',
         '12:34:56.000001', '23:59:59.999', '-25:00:00.000001', -12.34, 1.000000000000000000001, '1', '1000000101', '(1.5,-2)',
-        'ffffffff-ffff-ffff-ffff-ffffffffffff', '[1]', '{1,NULL}', '\x00ff'";
+        'ffffffff-ffff-ffff-ffff-ffffffffffff', '[1]', '{1,NULL}', '\x00ff', null";
     databases[0].sql(&format!("insert into t values (1, {row})"));
     let source = json!({
         "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput",

@@ -12,6 +12,7 @@ mod incidents;
 mod offsets;
 mod operations;
 mod originals;
+mod real_configurations;
 mod registry;
 mod secrets;
 mod standalone;

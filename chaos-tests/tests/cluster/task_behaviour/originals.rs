@@ -84,6 +84,50 @@ fn the_file_connectors_write_the_same_records_and_files_as_connects() {
     assert_eq!(copy_files(Program::Twinfeed), copy_files(Program::Connect));
 }
 
+/// Returns what file sinks with stray keys write through transforms whose keys or values Kafka 4 no longer accepts.
+fn apply_old_keys(program: Program) -> Vec<String> {
+    let environment = Environment::new();
+    let fields = ["a", "b", "c"].map(|name| json!({ "field": name, "type": "int32" }));
+    let payload = json!({ "a": 1, "b": 2, "c": 3 });
+    let values = [json!({ "type": "struct", "fields": fields }), Value::Null]
+        .map(|it| json!({ "schema": it, "payload": payload }).to_string());
+    environment.create_topic("in", &[]);
+    environment.produce("in", &values.each_ref().map(String::as_str));
+    let cases = [
+        ("ReplaceField", json!({ "transforms.t.blacklist": "a, c" })),
+        ("ReplaceField", json!({ "transforms.t.whitelist": "a,b", "transforms.t.renames": "b:z" })),
+        ("ReplaceField", json!({ "transforms.t.whitelist": "a,b", "transforms.t.blacklist": "b" })),
+        ("ReplaceField", json!({ "transforms.t.blacklist": "a", "transforms.t.exclude": "b" })),
+        ("ReplaceField", json!({ "transforms.t.whitelist": "a", "transforms.t.include": "" })),
+        ("ReplaceField", json!({ "transforms.t.exclude": "a,a," })),
+        ("MaskField", json!({ "transforms.t.fields": "a,,a" })),
+    ];
+    let stray = json!({
+        "topic": "other", "connection.driver_class": "x", "errors.deadletterqueue.topic.partitions": "1", "topic.creation.enable": "false",
+        "consumer.override.no.such.setting": "1", "admin.override.request.timeout.ms": "9000", "transforms.t.unknown": "1",
+    });
+    let names = Vec::from_iter((0..cases.len()).map(|number| format!("case-{number}")));
+    let connectors = Vec::from_iter(names.iter().zip(&cases).map(|(name, (class, keys))| {
+        let common = json!({
+            "topics": environment.name("in"), "value.converter": "org.apache.kafka.connect.json.JsonConverter",
+            "transforms": "t", "transforms.t.type": format!("org.apache.kafka.connect.transforms.{class}$Value"),
+        });
+        (name.as_str(), with(with(file_sink(&environment, name, keys), &common), &stray))
+    }));
+    let _worker = workers::start(program, &environment, &connectors);
+    let file = |name: &String| fs::read_to_string(environment.path(name)).unwrap_or_default();
+    environment.wait_equal(&true, || names.iter().all(|name| file(name).matches('\n').count() == values.len()));
+    names.iter().map(file).collect()
+}
+
+#[test]
+#[ignore = "runs in `./dev test full`"]
+fn old_and_stray_keys_have_the_effect_that_they_have_in_connect_3_9() {
+    let theirs = apply_old_keys(Program::FormerConnect);
+    assert_eq!(theirs[0], "Struct{b=2}\n{b=2}\n");
+    assert_eq!(apply_old_keys(Program::Twinfeed), theirs);
+}
+
 #[test]
 #[ignore = "runs in `./dev test full`"]
 fn standalone_mode_continues_where_connect_has_stopped() {
@@ -147,7 +191,7 @@ fn the_jdbc_sink_creates_and_fills_a_table_as_debeziums_does() {
                    where attrelid = 't'::regclass and attnum > 0 order by attnum";
     let [ours, theirs] = [by_twinfeed, by_debezium].map(|database| database.sql(columns));
     let differences: Vec<_> = ours.lines().zip(theirs.lines()).filter(|(ours, theirs)| ours != theirs).collect();
-    // As listed in docs/jdbc-sink.md.
+    // As listed in docs/contributing/connector-internals.md.
     let listed = [
         ("amount|numeric|f", "amount|numeric(12,4)|f"),
         ("clock|time without time zone|f", "clock|time(6) without time zone|f"),

@@ -30,6 +30,8 @@ pub(super) enum Program {
     Twinfeed,
     /// With its file connectors and Debezium's JDBC sink and its sources for PostgreSQL and MySQL.
     Connect,
+    /// Kafka Connect 3.9, with its file connectors.
+    FormerConnect,
 }
 
 /// Writes the files of a worker and its connectors to the environment's directory, and starts the worker there.
@@ -37,6 +39,7 @@ pub(super) fn start(program: Program, environment: &Environment, connectors: &[(
     let mut command = match program {
         Program::Twinfeed => twinfeed(),
         Program::Connect => connect(),
+        Program::FormerConnect => former_connect(),
     };
     let mut add = |name: &str, text: String| {
         let path = environment.path(&format!("{name}.properties"));
@@ -67,4 +70,10 @@ fn connect() -> Command {
     );
     let class_path = format!("{}:{}/*", jars().unwrap().display(), plugins.unwrap().display());
     java(&class_path, "ConnectStandalone")
+}
+
+fn former_connect() -> Command {
+    let pom = format!("{SOURCES}/3.9/pom.xml");
+    let jars = maven::fetched("connect-3.9.1", &["-f", &pom, "dependency:copy-dependencies", "-DincludeScope=runtime"]);
+    java(&format!("{}/*", jars.unwrap().display()), "ConnectStandalone")
 }

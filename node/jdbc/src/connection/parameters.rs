@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use twinfeed_config::nearest;
+
 use super::{
     Dialect,
     url::{TlsMode, Url, ZeroDates, contains_password},
@@ -36,6 +38,12 @@ const UNSUPPORTED: &str = "socketfactory socketfactoryarg sslfactory sslfactorya
 /// Flags that are accepted only if false.
 const ALWAYS_OFF: &str = "allowloadlocalinfile allowlocalinfile allowurlinlocalinfile autodeserialize \
     enable_load_extension createdatabaseifnotexist";
+
+/// The honoured parameters that decide the login, the server or the data, in lower case.
+const IMPORTANT: &str = "user password sslmode sslrootcert sslcert sslkey readonly currentschema options targetservertype \
+    servertimezone connectiontimezone zerodatetimebehavior tinyint1isbit foreign_keys";
+/// Parts of the names of parameters that concern encryption or the login, in lower case.
+const OF_SECURITY: &str = "ssl tls cert crypt auth gss krb kerberos jaas pass pwd token credential";
 
 const TLS_MODES: [(&str, TlsMode); 13] = [
     ("disable", TlsMode::Disable),
@@ -160,6 +168,15 @@ fn apply_sqlite(url: &mut Url, name: &str, value: &str) -> Result<(), Refusal> {
         _ => return Err(Refusal::Unknown),
     }
     Ok(())
+}
+
+/// Returns the important parameter that an unknown name resembles.
+pub(super) fn misspelt(name: &str) -> Option<&'static str> {
+    nearest(name, IMPORTANT.split_whitespace())
+}
+
+pub(super) fn concerns_security(name: &str) -> bool {
+    OF_SECURITY.split_whitespace().any(|part| name.to_ascii_lowercase().contains(part))
 }
 
 fn has(names: &str, name: &str) -> bool {

@@ -43,8 +43,12 @@ const QUOTE: Key = Key::new(
 const AIVEN_QUOTE: Key =
     Key::new("sql.quote.identifiers", KeyKind::Flag, "Aiven's key: false means quote.sql.identifiers=never.")
         .or("true");
-const TABLE_TYPES: Key =
-    Key::new("table.types", KeyKind::List, "The kinds of table to use: TABLE, PARTITIONED TABLE, VIEW.").or("TABLE");
+const TABLE_TYPES: Key = Key::new(
+    "table.types",
+    KeyKind::List,
+    "The kinds of table to use: TABLE, PARTITIONED TABLE, VIEW, MATERIALIZED VIEW, FOREIGN TABLE.",
+)
+.or("TABLE");
 const DIALECT: Key = Key::new(
     "dialect.name",
     KeyKind::Choice(&["PostgreSqlDatabaseDialect", "MySqlDatabaseDialect", "SqliteDatabaseDialect"]),
@@ -197,8 +201,10 @@ fn read_url(keys: &mut KeyReader<'_>, text: &str) -> Option<Url> {
         if ["url", "attempts", "backoff.ms"].contains(&name) || keys.is_unresolved(&key) {
             continue;
         }
-        if let Err(refusal) = parameters::apply(&mut url, name, value) {
-            refuse(keys, &key, &format!("the parameter {name}"), refusal);
+        match parameters::apply(&mut url, name, value) {
+            Ok(()) => {}
+            Err(Refusal::Unknown) => check_unknown_key(keys, &key, name),
+            Err(refusal) => refuse(keys, &key, &format!("the parameter {name}"), refusal),
         }
     }
     // After a mistake with a delimiter, an unknown name may be a part of a password.
@@ -225,6 +231,21 @@ fn read_url(keys: &mut KeyReader<'_>, text: &str) -> Option<Url> {
         keys.warn(URL.name, "the server is not verified against sslrootcert; set sslmode to verify-full");
     }
     Some(url)
+}
+
+/// A JDBC driver ignores a parameter that it does not know, so a key is refused only if its loss could matter.
+fn check_unknown_key(keys: &mut KeyReader<'_>, key: &str, name: &str) {
+    // This is the key of Debezium's sink.
+    let is_user = name.eq_ignore_ascii_case("username") && !keys.is_given(&USER);
+    match parameters::misspelt(name).or(is_user.then_some("user")) {
+        Some(meant) => {
+            keys.error(key, format!("Unknown configuration {key}"), format!("did you mean connection.{meant}?"))
+        }
+        None if parameters::concerns_security(name) => {
+            refuse(keys, key, &format!("the parameter {name}"), Refusal::Unknown)
+        }
+        None => keys.warn(key, "unknown key; it is stored but has no effect"),
+    }
 }
 
 fn refuse(keys: &mut KeyReader<'_>, key: &str, parameter: &str, refusal: Refusal) {

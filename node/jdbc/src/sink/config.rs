@@ -64,7 +64,7 @@ const RETRIES: Key = Key::new(
 .or("10");
 const BACKOFF: Key = Key::new("retry.backoff.ms", COUNT, "The delay before each of those attempts.").or("3000");
 const USES_DEFAULTS: Key =
-    Key::new("replace.null.with.default", KeyKind::Flag, "Whether a null becomes the default of its field's schema.")
+    Key::new("replace.null.with.default", KeyKind::Flag, "Whether a null becomes the default of its field's schema. With Debezium's ExtractNewRecordState, the default is false.")
         .or("true");
 const DATE_ZONE: Key = Key::new(
     "date.timezone",
@@ -186,7 +186,8 @@ impl Config {
             batch_size: keys.number(&BATCH_SIZE).unwrap_or(1).max(1) as usize,
             retries_max: keys.number(&RETRIES).unwrap_or_default(),
             retry_delay: Duration::from_millis(keys.number(&BACKOFF).unwrap_or_default() as u64),
-            uses_defaults: keys.flag(&USES_DEFAULTS),
+            uses_defaults: keys.flag(&USES_DEFAULTS)
+                && (keys.is_given(&USES_DEFAULTS) || !twinfeed_transform::keeps_nulls(keys)),
             has_utc_dates: keys.text(&DATE_ZONE) == Some("UTC"),
             timestamp_fields: names(keys, &TIMESTAMP_FIELDS),
             timestamp_units_per_second: if is_nanoseconds { 1_000_000_000 } else { 1_000_000 },

@@ -26,6 +26,11 @@ pub(super) struct Mode {
 }
 
 impl Mode {
+    pub(super) fn read(reader: &mut KeyReader<'_>) -> Self {
+        let name = reader.text(&keys::MODE).unwrap_or("bulk");
+        Self { has_time: name.starts_with("timestamp"), has_id: name.ends_with("incrementing") }
+    }
+
     pub(super) fn is_bulk(self) -> bool {
         !self.has_time && !self.has_id
     }
@@ -102,8 +107,7 @@ impl Config {
     pub(super) fn read(reader: &mut KeyReader<'_>) -> Option<Self> {
         let errors = reader.errors.len();
         let settings = Settings::read(reader);
-        let name = reader.text(&keys::MODE).unwrap_or("bulk");
-        let mode = Mode { has_time: name.starts_with("timestamp"), has_id: name.ends_with("incrementing") };
+        let mode = Mode::read(reader);
         check_combinations(reader, mode);
         let dialect = settings.as_ref().map_or(Dialect::Postgres, |settings| settings.dialect);
         let (suffix, page_rows) = read_suffix(reader, mode, dialect);
@@ -264,6 +268,10 @@ fn read_isolation(reader: &mut KeyReader<'_>) -> Option<String> {
 }
 
 fn read_formats(reader: &mut KeyReader<'_>, settings: &Settings) -> Formats {
+    if reader.is_given(&keys::PRECISION_MAPPING) {
+        let text = format!("works, but is deprecated in favour of its successor {}", keys::NUMERIC_MAPPING.name);
+        reader.warn(keys::PRECISION_MAPPING.name, text);
+    }
     let numeric = match (reader.text(&keys::NUMERIC_MAPPING), reader.flag(&keys::PRECISION_MAPPING)) {
         (Some("best_fit"), _) => NumericMapping::BestFit,
         (Some("best_fit_eager_double"), _) => NumericMapping::EagerDouble,

@@ -5,6 +5,7 @@
 
 mod batch;
 mod bulk;
+mod changes;
 mod clock;
 mod column;
 mod config;
@@ -28,7 +29,7 @@ mod time;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use twinfeed_config::KeyTable;
+use twinfeed_config::{KeyReader, KeyTable, Warning};
 use twinfeed_connectors::{
     Connector, ConnectorClass, Direction, JsonObject, Source, SourceOffset, SourceTask, TaskContext, TaskError,
     TopicKey,
@@ -65,6 +66,15 @@ impl Source for JdbcSource {
 
     fn topic_key(&self) -> Option<TopicKey> {
         Some(TopicKey { key: keys::TOPIC_PREFIX.name, is_prefix: self.0.query.is_none() })
+    }
+
+    fn origin_of(&self, topic: &str) -> Option<String> {
+        let table = topic.strip_prefix(&self.0.topic_prefix).filter(|_| self.0.query.is_none())?;
+        Some(format!("table {table:?}"))
+    }
+
+    fn warnings_of_change(&self, former: &mut KeyReader<'_>, next: &mut KeyReader<'_>) -> Vec<Warning> {
+        changes::warnings(former, next)
     }
 
     fn check_offset(&self, partition: &JsonObject, offset: Option<&JsonObject>) -> Result<(), String> {

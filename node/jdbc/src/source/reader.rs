@@ -103,6 +103,11 @@ impl Reader {
         Self { due, schedule: Some(schedule), ..self }
     }
 
+    /// Adds a notice about the table to the next batch.
+    pub(super) fn note(&mut self, predicate: &str) {
+        self.notices.push(format!("{} {predicate}", self.label));
+    }
+
     /// Returns what keeps it from being read.
     pub(super) fn obstacle(&self) -> Option<String> {
         let has_given_up = self.schedule.as_ref().is_some_and(Schedule::has_given_up) && self.due > Instant::now();

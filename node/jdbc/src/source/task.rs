@@ -7,6 +7,7 @@ use twinfeed_connectors::{JsonObject, Polled, SourceOffset, TaskContext, TaskErr
 
 use super::{
     bulk::{self, Schedule},
+    changes,
     config::Config,
     database::Database,
     offset::{self, Offset},
@@ -145,18 +146,29 @@ impl Task {
 
     fn reader(&self, table: Option<Table>) -> Result<Reader, TaskError> {
         let mut partitions = offset::partitions(&self.config, table.as_ref());
-        if self.config.mode.is_bulk() {
-            let partition = bulk::partition(partitions.swap_remove(0));
-            let schedule = Schedule::new(self.epoch, self.offsets.get(&lookup_key(&partition)));
-            return Ok(Reader::new(&self.config, table, partition, Offset::default()).with_schedule(schedule));
-        }
-        let stored = partitions.iter().find_map(|partition| self.offsets.get(&lookup_key(partition)));
+        let stored =
+            partitions.iter().find_map(|partition| self.offsets.get(&lookup_key(partition))).map(Offset::parse);
         let partition = partitions.swap_remove(0);
-        let offset = stored.map(Offset::parse).transpose().map_err(|why| {
-            let partition = serde_json::Value::Object(partition.clone());
-            TaskError::Failed(format!("the stored offset of {partition} is invalid: {why}; alter or reset it"))
-        })?;
-        Ok(Reader::new(&self.config, table, partition, offset.unwrap_or_default()))
+        let of_bulk = bulk::partition(partition.clone());
+        let schedule = self.offsets.get(&lookup_key(&of_bulk));
+        let valid = stored.as_ref().and_then(|offset| offset.as_ref().ok().copied());
+        let starts_again = changes::starts_again(self.config.mode, valid, schedule.is_some());
+        let mut reader = if self.config.mode.is_bulk() {
+            Reader::new(&self.config, table, of_bulk, Offset::default())
+                .with_schedule(Schedule::new(self.epoch, schedule))
+        } else {
+            let offset = stored.transpose().map_err(|why| {
+                let partition = serde_json::Value::Object(partition.clone());
+                TaskError::Failed(format!("the stored offset of {partition} is invalid: {why}; alter or reset it"))
+            })?;
+            Reader::new(&self.config, table, partition, offset.unwrap_or_default())
+        };
+        if starts_again {
+            reader.note(
+                "is read from the start, and its rows are written again, because it was last read in another mode",
+            );
+        }
+        Ok(reader)
     }
 
     /// Fails if the task has tables, and none can be read until an operator acts.

@@ -4,6 +4,7 @@
 //! weaken them. The API calls this on create, and `worker` when it creates a producer. Pure, except that librdkafka
 //! checks the values.
 
+use twinfeed_config::nearest;
 use twinfeed_model::{
     connector::Config,
     secret::{Secret, SecretPart},
@@ -186,7 +187,7 @@ fn check_override(
         let what = format!("{} cannot be set by a connector: Kafka security is configured on the node", key(name));
         return Err((what, node_hint(name)));
     }
-    let Some((_, rule)) = RULES.iter().find(|(known, _)| *known == name) else { return Err(unknown(name)) };
+    let Some((_, rule)) = RULES.iter().find(|(known, _)| *known == name) else { return unknown(name) };
     let (to, value) = match *rule {
         OverrideRule::NotUsed(why) => return Ok(OverrideDecision::Ignored(why)),
         OverrideRule::Refused(why) => {
@@ -253,18 +254,13 @@ fn node_hint(name: &str) -> String {
     format!("set it in node.toml under [kafka.properties]{java}")
 }
 
-fn unknown(name: &str) -> OverrideError {
-    let limit = (name.len() / 6).clamp(1, 4);
-    let near = RULES
-        .iter()
-        .map(|(known, _)| (strsim::osa_distance(&name.to_ascii_lowercase(), known), *known))
-        .filter(|(distance, _)| *distance <= limit)
-        .min();
-    let hint = match near {
-        Some((_, near)) => format!("did you mean {}?", key(near)),
-        None => "it is not a supported setting of the Kafka producer or librdkafka; remove it".to_owned(),
-    };
-    (format!("Unknown configuration {}", key(name)), hint)
+/// Kafka's producer ignores a setting that it does not know, so only the misspelling of a setting with an effect is an error.
+fn unknown(name: &str) -> Result<OverrideDecision, OverrideError> {
+    let with_effect = RULES.iter().filter(|(_, rule)| !matches!(rule, OverrideRule::NotUsed(_)));
+    match nearest(name, with_effect.map(|(known, _)| *known)) {
+        Some(near) => Err((format!("Unknown configuration {}", key(name)), format!("did you mean {}?", key(near)))),
+        None => Ok(OverrideDecision::Ignored("it is not a supported setting of the Kafka producer or librdkafka")),
+    }
 }
 
 #[cfg(test)]
@@ -370,8 +366,8 @@ mod tests {
 
     #[test]
     fn typos_bad_values_and_too_small_buffers_are_refused() {
-        assert_eq!(refused("linger.m", "1").hint, "did you mean producer.override.linger.ms?");
-        assert!(refused("no.such.thing", "1").message.contains("Unknown configuration"));
+        assert_eq!(refused("compresion.type", "1").hint, "did you mean producer.override.compression.type?");
+        assert_eq!(used(&[("no.such.thing", "1"), ("linger.m", "1")]).warnings.len(), 2);
         assert!(refused("compression.type", "hunter2").message.contains("does not accept it"));
         assert!(refused("max.request.size", "1").hint.contains("message.max.bytes"));
         assert!(refused("buffer.memory", "1048576").hint.contains("at least 25165824"));

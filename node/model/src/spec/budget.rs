@@ -1,4 +1,4 @@
-//! What a connector's requests cost of their host's budget (docs/request-limits.md).
+//! What a connector's requests cost of their host's budget (docs/markets.md).
 
 use super::{ConfigReader, RequestSpec};
 use crate::{archive_keys as keys, feed_url::UrlParts, spec_keys::BACKFILL_URL};

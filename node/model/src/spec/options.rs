@@ -1,7 +1,7 @@
 //! The settings of a feed that [`FeedSpec`](super::FeedSpec) does not hold. That struct is released with public fields, so
 //! a new field would break the programs that construct it.
 
-use super::{ArchiveSpec, BookSpec, ConfigReader, ConnectionRules, RequestWeights, SymbolRules};
+use super::{ArchiveSpec, BookSpec, ConfigReader, ConnectionRules, RequestWeights, SymbolRules, VariableSpec};
 use crate::message_match::Pointer;
 
 /// Further settings of a feed. The default has none.
@@ -14,6 +14,9 @@ pub struct FeedOptions {
     pub books: Option<BookSpec>,
     #[doc(hidden)]
     pub weights: RequestWeights,
+    /// Each after those that it uses.
+    #[doc(hidden)]
+    pub variables: Vec<VariableSpec>,
 }
 
 impl FeedOptions {
@@ -33,7 +36,7 @@ impl FeedOptions {
 
     /// Returns whether `next` needs no reconnect.
     pub fn keeps_connections_for(&self, next: &Self) -> bool {
-        self.symbols == next.symbols && self.connection == next.connection
+        self.symbols == next.symbols && self.connection == next.connection && self.variables == next.variables
     }
 }
 
@@ -45,6 +48,7 @@ impl ConfigReader<'_> {
             archive: self.archive(&symbols),
             books: self.books(&symbols),
             weights: self.request_weights(),
+            variables: self.ordered_variables(),
             symbols,
         }
     }

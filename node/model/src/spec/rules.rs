@@ -6,11 +6,7 @@ use std::borrow::Cow;
 use twinfeed_dedup::{Delivery, Fields, MessageIdentity};
 use twinfeed_writer::{reader::TextReader, snapshots::RefreshRules};
 
-use super::{
-    ConfigReader, FeedSpec, SymbolRules,
-    templates::{NamedVariable, is_template},
-    variables::INPUT_ENCODINGS,
-};
+use super::{ConfigReader, FeedSpec, NamedVariable, SymbolRules, templates::is_template, variables::INPUT_ENCODINGS};
 use crate::{
     encoding::Encoding,
     feed_keys::{ACK_MATCH, PAYLOAD_COMPRESSION, REPLY_MATCH},
@@ -129,11 +125,10 @@ pub struct SnapshotSpec {
 
 impl ConfigReader<'_> {
     pub(super) fn rules(&mut self) -> FeedRules {
-        let variables = self.ordered_variables();
-        self.check_templates(&variables);
         let outgoing = self.text(keys::OUTGOING_ENCODING).unwrap_or_default();
         let rules = FeedRules {
-            variables,
+            // They are converted from those of the options.
+            variables: Vec::new(),
             cursor: self.cursor(),
             renewal: self.renewal(),
             messages: self.message_rules(),

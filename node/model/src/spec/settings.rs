@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{ConfigReader, ConnectorSpec, FeedOptions, FieldError, RecordPolicy, Warning};
+use super::{ConfigReader, ConnectorSpec, FeedOptions, FieldError, NamedVariable, RecordPolicy, Warning};
 use crate::{
     classes::WEBSOCKET_CLASS,
     connector::{Config, Connector, Redundancy},
@@ -57,7 +57,8 @@ impl ConnectorSettings {
         let lost_wait_ms = reader.unsigned(keys::DEDUP_LOST_WAIT_MS);
         let producer_overrides = reader.under(keys::PRODUCER_OVERRIDE_PREFIX, &[]);
         let policy = reader.record_policy();
-        let Some(feed) = feed.filter(|_| reader.keys.errors.is_empty()) else { return Err(reader.into_errors()) };
+        let Some(mut feed) = feed.filter(|_| reader.keys.errors.is_empty()) else { return Err(reader.into_errors()) };
+        feed.rules.variables = options.variables.iter().filter_map(NamedVariable::of).collect();
         let spec = ConnectorSpec {
             name: name.to_owned(),
             redundancy,

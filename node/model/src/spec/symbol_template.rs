@@ -1,4 +1,4 @@
-//! The template of the messages that subscribe to symbols, and the filling in of its placeholders (docs/symbols.md).
+//! The template of the messages that subscribe to symbols, and the filling in of its placeholders (docs/markets.md).
 
 use serde_json::value::RawValue;
 

@@ -8,7 +8,7 @@ use twinfeed_transform::{Chain, ChainKind, JavaRegex};
 
 use super::{ConfigReader, ErrorPolicy, FieldError, TopicSpec, Warning, check_topic_name};
 use crate::{
-    classes::{CONSUMER_OVERRIDE_PREFIX, find_key},
+    classes::{CONSUMER_OVERRIDE_PREFIX, connector_class, find_key},
     connector::Config,
     defaults::with_defaults,
     framework_keys as framework,
@@ -109,6 +109,17 @@ impl TaskSpec {
             consumer_overrides: reader.under(CONSUMER_OVERRIDE_PREFIX, &[]),
         };
         Ok((spec, reader.keys.warnings))
+    }
+
+    /// Returns the warnings about a change from the configuration `former` to `next`, which is the one that `self` was parsed from.
+    #[doc(hidden)]
+    pub fn warnings_of_change(&self, former: &Config, next: &Config) -> Vec<Warning> {
+        match &self.connector {
+            Connector::Source(source) if connector_class(former).name() == self.class.name() => {
+                source.warnings_of_change(&mut KeyReader::new(former, &[]), &mut KeyReader::new(next, &[]))
+            }
+            _ => Vec::new(),
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use twinfeed_config::References;
 
-use super::{ConfigReader, variables::Variable};
+use super::{ConfigReader, variables::Computation};
 use crate::{
     classes::stream_key,
     encoding::Encoding,
@@ -34,32 +34,34 @@ pub(super) fn is_template(key: &str) -> bool {
 }
 
 /// A variable, with its place among the others.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamedVariable {
+pub struct VariableSpec {
     pub name: String,
-    pub variable: Variable,
+    pub variable: Computation,
     /// It uses the greeting, itself or through another variable.
     pub follows_greeting: bool,
 }
 
 impl ConfigReader<'_> {
     /// Returns the variables, each after those that it uses.
-    pub(super) fn ordered_variables(&mut self) -> Vec<NamedVariable> {
+    pub(super) fn ordered_variables(&mut self) -> Vec<VariableSpec> {
         let mut waiting = self.variables();
         let mut ordered = Vec::new();
         while let Some((name, variable)) = take_independent(&mut waiting) {
             let follows_greeting = variable.templates().iter().any(|template| needs_greeting(template, &ordered));
-            ordered.push(NamedVariable { name, variable, follows_greeting });
+            ordered.push(VariableSpec { name, variable, follows_greeting });
         }
         if let Some(name) = waiting.keys().next() {
             let names = waiting.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
             let message = format!("These variables depend on themselves, or on one that does: {names}");
             self.error(&format!("{VARIABLE_PREFIX}{name}.type"), message, "remove one of the references");
         }
+        self.check_templates(&ordered);
         ordered
     }
 
-    pub(super) fn check_templates(&mut self, variables: &[NamedVariable]) {
+    fn check_templates(&mut self, variables: &[VariableSpec]) {
         let config = self.config;
         for (key, value) in config.iter().filter(|(key, _)| is_template(key)) {
             let problem = Template::parse(value).map_err(|error| error.to_string()).and_then(|template| {
@@ -79,7 +81,7 @@ impl ConfigReader<'_> {
         }
     }
 
-    fn check_reference(&self, key: &str, reference: &Reference, variables: &[NamedVariable]) -> Result<(), String> {
+    fn check_reference(&self, key: &str, reference: &Reference, variables: &[VariableSpec]) -> Result<(), String> {
         let needs = |what: &str, other: &str| self.is_given(other).then_some(()).ok_or(format!("{what} needs {other}"));
         match reference.server_member() {
             Some((ServerMessages::Acknowledgements, _)) => return needs("${ack:…}", feed::ACK_MATCH),
@@ -95,14 +97,17 @@ impl ConfigReader<'_> {
         needs(&format!("${{var:{name}}}"), &format!("{VARIABLE_PREFIX}{name}.type"))?;
         let is_signed = variable_key(key).is_some_and(|(_, suffix)| matches!(suffix, "message" | "key"));
         match variables.iter().find(|known| known.name == *name).map(|known| &known.variable) {
-            Some(Variable::Http(call)) if call.interval_ms.is_some() => {
+            Some(Computation::Http(call)) if call.interval_ms.is_some() => {
                 Err(format!("${{var:{name}}} is a keep-alive call, which has no value"))
             }
-            None | Some(Variable::Http(_)) => Ok(()),
+            None | Some(Computation::Http(_)) => Ok(()),
             Some(_) if member.is_some() => {
                 Err(format!("${{var:{name}}} has no members, because it is not an HTTP call"))
             }
-            Some(Variable::Digest { encoding: Encoding::Raw, .. }) if !is_signed => {
+            Some(
+                Computation::Digest { encoding: Encoding::Raw, .. }
+                | Computation::Signature { encoding: Encoding::Raw, .. },
+            ) if !is_signed => {
                 Err(format!("${{var:{name}}} has raw bytes, which can only be signed; choose another encoding"))
             }
             Some(_) => Ok(()),
@@ -111,8 +116,8 @@ impl ConfigReader<'_> {
 }
 
 /// Removes a variable that uses none of the others.
-fn take_independent(waiting: &mut BTreeMap<String, Variable>) -> Option<(String, Variable)> {
-    let is_independent = |variable: &Variable| {
+fn take_independent(waiting: &mut BTreeMap<String, Computation>) -> Option<(String, Computation)> {
+    let is_independent = |variable: &Computation| {
         variable.templates().into_iter().flat_map(Template::variables).all(|name| !waiting.contains_key(name))
     };
     let name = waiting.iter().find(|(_, variable)| is_independent(variable))?.0.clone();
@@ -120,7 +125,7 @@ fn take_independent(waiting: &mut BTreeMap<String, Variable>) -> Option<(String,
 }
 
 /// Returns whether the template uses `${ack:…}` or `${last:…}`, itself or through variables.
-fn needs_server_message(template: &Template, variables: &[NamedVariable]) -> bool {
+fn needs_server_message(template: &Template, variables: &[VariableSpec]) -> bool {
     let mut needing: Vec<&str> = Vec::new();
     let needs = |template: &Template, needing: &[&str]| {
         template.references().any(|reference| reference.server_member().is_some())
@@ -135,12 +140,13 @@ fn needs_server_message(template: &Template, variables: &[NamedVariable]) -> boo
 }
 
 /// Returns whether the key is a message, or part of a variable that is computed for each message.
-fn may_use_server_messages(key: &str, variables: &[NamedVariable]) -> bool {
-    let is_call = |name: &str| variables.iter().any(|it| it.name == name && matches!(it.variable, Variable::Http(_)));
+fn may_use_server_messages(key: &str, variables: &[VariableSpec]) -> bool {
+    let is_call =
+        |name: &str| variables.iter().any(|it| it.name == name && matches!(it.variable, Computation::Http(_)));
     OF_MESSAGES.contains(&key) || variable_key(key).is_some_and(|(name, _)| !is_call(name))
 }
 
-fn needs_greeting(template: &Template, variables: &[NamedVariable]) -> bool {
+fn needs_greeting(template: &Template, variables: &[VariableSpec]) -> bool {
     template.references().any(|reference| matches!(reference, Reference::Greeting(_)))
         || template.variables().any(|name| variables.iter().any(|known| known.name == name && known.follows_greeting))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use twinfeed_config::Key;
+use twinfeed_config::{Key, nearest};
 use twinfeed_transform::JavaRegex;
 
 use super::{ConfigReader, RecordSpec};
@@ -177,17 +177,22 @@ impl ConfigReader<'_> {
             if is_of(DEFAULT_GROUP) || names.iter().any(|name| is_of(name)) {
                 continue;
             }
-            match rest.split_once('.') {
-                Some((group, _)) => {
-                    let message =
-                        format!("Configuration {key} has no effect: {} does not list {group}", keys::TOPIC_GROUPS);
-                    self.error(key, message, "list the group there, or remove the key");
+            let group = rest.split_once('.').map(|(group, _)| group);
+            let listed = names.iter().map(String::as_str).chain([DEFAULT_GROUP]);
+            let meant = match group {
+                Some(group) => {
+                    nearest(group, listed).map(|near| key.replacen(&format!(".{group}."), &format!(".{near}."), 1))
                 }
-                None => self.error(
-                    key,
-                    format!("Unknown configuration {key}"),
-                    format!("did you mean {}?", keys::TOPIC_GROUPS),
-                ),
+                None => nearest(rest, ["groups"].into_iter()).map(|_| keys::TOPIC_GROUPS.to_owned()),
+            };
+            match (meant, group) {
+                (Some(meant), _) => {
+                    self.error(key, format!("Unknown configuration {key}"), format!("did you mean {meant}?"))
+                }
+                (None, Some(group)) => {
+                    self.warn(key, format!("it has no effect: {} does not list {group}", keys::TOPIC_GROUPS))
+                }
+                (None, None) => self.warn(key, format!("it has no effect: it names no group, such as {DEFAULT_GROUP}")),
             }
         }
     }
@@ -243,8 +248,7 @@ impl ConfigReader<'_> {
         for (name, value) in &settings.properties {
             let key = format!("{prefix}{name}");
             if !TOPIC_SETTINGS.contains(&name.as_str()) && !name.starts_with("confluent.") {
-                let near =
-                    super::unknown::nearest(name, [PARTITIONS, REPLICATION_FACTOR].into_iter().chain(TOPIC_SETTINGS));
+                let near = nearest(name, [PARTITIONS, REPLICATION_FACTOR].into_iter().chain(TOPIC_SETTINGS));
                 let hint = near.map_or("see Kafka's topic configurations".to_owned(), |near| {
                     format!("did you mean {prefix}{near}?")
                 });

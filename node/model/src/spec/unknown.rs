@@ -1,12 +1,12 @@
 //! Checks, for every class, the keys that it does not define (unimplemented framework keys, typos and third-party keys), and
 //! the references that would not be resolved.
 
-use twinfeed_config::References;
+use twinfeed_config::{References, nearest};
 use twinfeed_connectors::ConnectorClass;
 
 use super::{ConfigReader, registry::allows_references, templates::is_template};
 use crate::{
-    classes::{CONSUMER_OVERRIDE_PREFIX, all_keys, find_key},
+    classes::{ALL_CLASSES, all_keys, find_key},
     foreign_keys::{KeyHandling, foreign_key},
     framework_keys as framework,
     rule_keys::VARIABLE_PREFIX,
@@ -21,7 +21,8 @@ const OF_EVERY_CLASS: [&str; 3] = [framework::NAME.name, keys::CONNECTOR_CLASS, 
 const OF_CONVERSION: [&str; 5] =
     [keys::TRANSFORMS, "predicates", "key.converter", "value.converter", "header.converter"];
 /// The foreign keys that have no effect on tasks for another reason than on streams.
-const WITHOUT_EFFECT_ON_TASKS: [(&str, &str); 6] = [
+const WITHOUT_EFFECT_ON_TASKS: [(&str, &str); 7] = [
+    (framework::OFFSETS_TOPIC.name, "has no effect on this kind of connector"),
     ("errors.retry.timeout", RETRIES),
     ("errors.retry.delay.max.ms", RETRIES),
     ("exactly.once.support", "is not needed: every record is written exactly once regardless of its value"),
@@ -48,15 +49,11 @@ impl ConfigReader<'_> {
         if key == crate::symbol_keys::MARKET {
             return;
         }
-        if class.runs_as_tasks() {
-            if let Some((_, why)) = WITHOUT_EFFECT_ON_TASKS.iter().find(|(name, _)| *name == key) {
-                return self.warn(key, format!("it {why}"));
-            }
-            if key == framework::OFFSETS_TOPIC.name || key.starts_with(CONSUMER_OVERRIDE_PREFIX) {
-                return self.warn(key, "it has no effect on this kind of connector");
-            }
+        if let Some((_, why)) = WITHOUT_EFFECT_ON_TASKS.iter().find(|(name, _)| class.runs_as_tasks() && *name == key) {
+            return self.warn(key, format!("it {why}"));
         }
         let similar = nearest(key, all_keys(class).map(|known| known.name).chain(OF_CONVERSION));
+        // Kafka Connect ignores every unknown key, so only a key of Twinfeed's own, or a mistake that matters, is an error.
         let is_reserved =
             key.starts_with(keys::OWN_PREFIX) || class.reserved_prefixes.iter().any(|prefix| key.starts_with(prefix));
         let unknown = format!("Unknown configuration {key}");
@@ -66,10 +63,20 @@ impl ConfigReader<'_> {
             (Some(rule), None) => {
                 self.error(key, format!("Configuration {key} cannot be accepted: it {}", rule.why), "remove it");
             }
-            (_, Some(similar)) => self.error(key, unknown, format!("did you mean {similar}?")),
+            (rule, Some(similar)) if rule.is_some() || is_reserved || self.matters(class, key, similar) => {
+                self.error(key, unknown, format!("did you mean {similar}?"));
+            }
             (None, None) if is_reserved => self.error(key, unknown, "docs/configuration.md lists the keys"),
-            (None, None) => self.warn(key, "unknown key; it is stored but has no effect"),
+            _ => self.warn(key, "unknown key; it is stored but has no effect"),
         }
+    }
+
+    /// Returns whether the connector could miss a setting if an unknown key, which resembles the key `similar`, is ignored.
+    fn matters(&self, class: &ConnectorClass, key: &str, similar: &str) -> bool {
+        // Neither `topic` beside `topics`, nor `table.name` beside `table.name.format`, is a slip of the hand.
+        let is_of_another_class = ALL_CLASSES.iter().any(|other| all_keys(other).any(|known| known.name == key));
+        let is_left_over = (is_of_another_class || similar.starts_with(&format!("{key}."))) && self.is_given(similar);
+        !is_left_over && !find_key(class, similar).is_some_and(|known| known.doc.starts_with("No effect"))
     }
 
     /// Refuses the references that would not be resolved, since they would be used literally.
@@ -110,27 +117,4 @@ fn is_known(class: &ConnectorClass, key: &str) -> bool {
         Some(_) => true,
         None => OF_EVERY_CLASS.contains(&key) || (twinfeed_transform::is_key(key) && key != keys::VALUE_FORMAT),
     }
-}
-
-/// Returns the known name of which `key` may be a misspelling, ignoring case and the kind of separator.
-pub(super) fn nearest<'a>(key: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let plain = |text: &str| text.trim().to_ascii_lowercase().replace(['_', '-'], ".");
-    let key = plain(key);
-    // At most a sixth of the name may differ: `websocket.ur` is a typo, `foo` is a third-party key.
-    let limit = (key.len() / 6).clamp(1, 4);
-    // Or its last part is missing: `retention` for `retention.ms`.
-    let is_prefix = |name: &str| key.len() > 5 && name.strip_prefix(&key).is_some_and(|rest| rest.starts_with('.'));
-    // The distance costs the product of both lengths. An edit changes the length by one and the set of letters by two.
-    let letters = |text: &str| text.chars().fold(0_u64, |set, letter| set | 1 << (letter as u32 % 64));
-    let length = key.chars().count();
-    let key_letters = letters(&key);
-    let may_be_near = |name: &str| {
-        name.len().abs_diff(length) <= limit && (letters(name) ^ key_letters).count_ones() as usize <= 2 * limit
-    };
-    known
-        .filter(|name| is_prefix(name) || may_be_near(name))
-        .map(|name| (strsim::osa_distance(&key, name), name))
-        .filter(|(distance, name)| *distance <= limit || is_prefix(name))
-        .min()
-        .map(|(_, name)| name)
 }

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use http::Method;
+use twinfeed_config::nearest;
 
-use super::{ConfigReader, unknown::nearest};
+use super::ConfigReader;
 use crate::{
     encoding::Encoding,
     feed_url::{Endpoint, public_url},
@@ -18,9 +19,10 @@ const VARIABLES_MAX: usize = 32;
 const INTERVAL_MS: std::ops::RangeInclusive<u64> = 100..=86_400_000;
 
 /// Each type, and the keys that it has.
-const TYPES: [(&str, &[&str]); 5] = [
+const TYPES: [(&str, &[&str]); 6] = [
     ("hmac", &["key", "key.encoding", "message", "algorithm", "encoding"]),
     ("digest", &["message", "algorithm", "encoding"]),
+    ("signature", &["key", "key.encoding", "message", "algorithm", "encoding"]),
     ("jwt", &["key", "key.encoding", "algorithm", "claims", "header"]),
     ("random", &[]),
     ("http", &["url", "method", "headers", "body", "pointer", "interval.ms"]),
@@ -38,6 +40,8 @@ const JWT_ALGORITHMS: [(&str, JwtAlgorithm); 4] = [
     ("RS256", JwtAlgorithm::Rs256),
     ("HS256", JwtAlgorithm::Hs256),
 ];
+const SIGNATURE_ALGORITHMS: [(&str, SignatureAlgorithm); 3] =
+    [("PS256", SignatureAlgorithm::Ps256), ("RS256", SignatureAlgorithm::Rs256), ("EdDSA", SignatureAlgorithm::EdDsa)];
 const METHODS: [(&str, Method); 5] = [
     ("GET", Method::GET),
     ("POST", Method::POST),
@@ -68,6 +72,22 @@ impl JwtAlgorithm {
     }
 }
 
+/// An algorithm with a private key, under its name in RFC 7518 or RFC 8037.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SignatureAlgorithm {
+    /// RSA-PSS with SHA-256, and a salt of 32 bytes.
+    Ps256,
+    Rs256,
+    EdDsa,
+}
+
+impl SignatureAlgorithm {
+    pub fn name(self) -> &'static str {
+        SIGNATURE_ALGORITHMS.iter().find(|(_, known)| *known == self).map_or("", |(name, _)| name)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SigningKey {
     pub text: Template,
@@ -86,13 +106,21 @@ pub struct HttpCall {
     pub interval_ms: Option<u64>,
 }
 
+/// How the value of a variable comes about.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Variable {
+pub enum Computation {
     /// An HMAC if it has a key.
     Digest {
         key: Option<SigningKey>,
         message: Template,
         hash: Hash,
+        encoding: Encoding,
+    },
+    Signature {
+        key: SigningKey,
+        message: Template,
+        algorithm: SignatureAlgorithm,
         encoding: Encoding,
     },
     Jwt {
@@ -105,11 +133,12 @@ pub enum Variable {
     Http(HttpCall),
 }
 
-impl Variable {
+impl Computation {
     /// Returns the texts that the value is computed from.
     pub fn templates(&self) -> Vec<&Template> {
         match self {
             Self::Digest { key, message, .. } => key.iter().map(|key| &key.text).chain([message]).collect(),
+            Self::Signature { key, message, .. } => vec![&key.text, message],
             Self::Jwt { key, header, claims, .. } => vec![&key.text, header, claims],
             Self::Random => Vec::new(),
             Self::Http(call) => call.headers.iter().map(|(_, value)| value).chain([&call.url, &call.body]).collect(),
@@ -119,6 +148,7 @@ impl Variable {
     pub fn templates_mut(&mut self) -> Vec<&mut Template> {
         match self {
             Self::Digest { key, message, .. } => key.iter_mut().map(|key| &mut key.text).chain([message]).collect(),
+            Self::Signature { key, message, .. } => vec![&mut key.text, message],
             Self::Jwt { key, header, claims, .. } => vec![&mut key.text, header, claims],
             Self::Random => Vec::new(),
             Self::Http(HttpCall { headers, url, body, .. }) => {
@@ -130,7 +160,7 @@ impl Variable {
 
 impl ConfigReader<'_> {
     /// Returns the valid variables by name.
-    pub(super) fn variables(&mut self) -> BTreeMap<String, Variable> {
+    pub(super) fn variables(&mut self) -> BTreeMap<String, Computation> {
         let config = self.config;
         let mut names = BTreeSet::new();
         for key in config.keys().filter(|key| key.starts_with(VARIABLE_PREFIX)) {
@@ -161,20 +191,27 @@ struct VariableReader<'r, 'c> {
 }
 
 impl<'c> VariableReader<'_, 'c> {
-    fn variable(mut self) -> Option<Variable> {
+    fn variable(mut self) -> Option<Computation> {
         self.required("type")?;
         let (kind, known) = self.choice("type", &TYPES.map(|entry| (entry.0, entry)))?;
         self.check_keys(kind, known);
         match kind {
-            "random" => Some(Variable::Random),
-            "http" => self.http().map(Variable::Http),
+            "random" => Some(Computation::Random),
+            "http" => self.http().map(Computation::Http),
+            "signature" => {
+                let algorithm =
+                    self.required("algorithm").and_then(|_| self.choice("algorithm", &SIGNATURE_ALGORITHMS));
+                let (key, encoding) = (self.key(), self.choice("encoding", &OUTPUT_ENCODINGS));
+                let message = self.required("message").and_then(template)?;
+                Some(Computation::Signature { key: key?, message, algorithm: algorithm?, encoding: encoding? })
+            }
             "jwt" => {
                 let algorithm = self.required("algorithm").and_then(|_| self.choice("algorithm", &JWT_ALGORITHMS));
                 let key = self.key();
                 let header = self.object("header");
                 let claims = self.object("claims");
                 self.required("claims")?;
-                Some(Variable::Jwt { key: key?, algorithm: algorithm?, header: header?, claims: claims? })
+                Some(Computation::Jwt { key: key?, algorithm: algorithm?, header: header?, claims: claims? })
             }
             _ => {
                 let key = (kind == "hmac").then(|| self.key());
@@ -182,7 +219,7 @@ impl<'c> VariableReader<'_, 'c> {
                 let encoding = self.choice("encoding", &OUTPUT_ENCODINGS);
                 let message = self.required("message").and_then(template)?;
                 let key = key.map_or(Some(None), |key| key.map(Some))?;
-                Some(Variable::Digest { key, message, hash: hash?, encoding: encoding? })
+                Some(Computation::Digest { key, message, hash: hash?, encoding: encoding? })
             }
         }
     }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use twinfeed_connectors::{Polled, Source, SourceTask, TaskError, Unreadable};
+use twinfeed_connectors::{Connector, Polled, Source, SourceTask, TaskError, Unreadable};
 use twinfeed_kafka::{
     kafka::{
         TopicInfo, TopicUse, existing_topics,
@@ -132,11 +132,19 @@ fn convert(spec: &TaskSpec, polled: Result<ConnectRecord, Unreadable>) -> Result
         Ok(record) => record,
         Err(it) => return bad(Fault::new("TASK_POLL", spec.class.name(), it.reason), letter(Some(it.content))),
     };
-    let original = record.value.clone();
+    let (original, topic) = (record.value.clone(), record.topic.clone());
     match spec.chain.encode(record) {
         Ok(Some(encoded)) => match check_topic_name(&encoded.topic) {
             Ok(()) => Ok(Ok(Some(encoded))),
-            Err(why) => bad(Fault::of_producer(why.to_owned()), encoded),
+            Err(why) => {
+                let text = unusable_topic(spec, &topic, &encoded.topic, why);
+                // Tolerance would skip every record of the topic, so the error does not offer it.
+                if spec.errors.is_tolerant {
+                    bad(Fault::of_producer(text), encoded)
+                } else {
+                    Err(TaskError::Failed(text))
+                }
+            }
         },
         Ok(None) => Ok(Ok(None)),
         Err(failure) => {
@@ -144,6 +152,17 @@ fn convert(spec: &TaskSpec, polled: Result<ConnectRecord, Unreadable>) -> Result
             bad(record_fault(failure)?, letter(json.map(Into::into)))
         }
     }
+}
+
+/// Explains why the records for the topic `given`, which the transforms have made `routed`, cannot be written.
+fn unusable_topic(spec: &TaskSpec, given: &str, routed: &str, why: &str) -> String {
+    let origin = if let Connector::Source(source) = &spec.connector { source.origin_of(given) } else { None };
+    let exclusion = if origin.is_some() { ", or leave the table out with table.blacklist" } else { "" };
+    format!(
+        "{} cannot be written to the topic {routed:?}: {why}; give the topic a name of ASCII letters, digits, dots, hyphens and \
+         underscores with a RegexRouter transform{exclusion}",
+        origin.as_deref().unwrap_or("the records")
+    )
 }
 
 fn size(record: &Encoded) -> usize {

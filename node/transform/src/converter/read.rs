@@ -121,7 +121,7 @@ fn refuse(config: &BTreeMap<String, String>, key: &'static str, name: &str, find
 
 fn read_json(section: &mut Section<'_>, default: &Settings) -> Option<Settings> {
     section.raw("schemas.cache.size");
-    let uses_defaults = section.flag("replace.null.with.default", true);
+    let uses_defaults = section.uses_defaults();
     let content = section.optional("schema.content");
     if content.is_some() && !section.is_sink {
         let key = section.key("schema.content");

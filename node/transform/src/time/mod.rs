@@ -1,6 +1,7 @@
 //! Dates as `java.text.SimpleDateFormat` writes and reads them, in English and in UTC.
 
 mod calendar;
+mod mistakes;
 mod parse;
 mod pattern;
 

@@ -3,6 +3,7 @@
 
 use super::{
     calendar::{CalendarFields, DAY_MS, days_of},
+    mistakes::MILLISECOND_DIGITS,
     pattern::{DateFormat, MONTHS, Part, SHORT, WEEKDAYS},
 };
 use crate::data::number::digit;
@@ -26,8 +27,14 @@ struct ParsedDateFields {
     hour: Option<(usize, i64)>,
     half_day_hour: Option<(usize, i64)>,
     half_day: Option<(usize, i64)>,
-    rest_ms: i64,
+    /// The hour of the half day was written as 12.
+    has_twelve: bool,
+    minute: i64,
+    second: i64,
+    millisecond: i64,
     offset_ms: i64,
+    /// A field has got another meaning than a reader of the text would give it.
+    is_misread: bool,
 }
 
 /// One field of a pattern.
@@ -55,11 +62,11 @@ impl DateFormat {
         })
     }
 
-    /// Parses `text` to milliseconds since 1970. Java picks the century of a two-digit year by the clock; this uses
-    /// `now_ms`, the time of the message, so that the result is the same after a takeover.
-    pub(crate) fn parse(&self, text: &str, now_ms: i64) -> Option<i64> {
+    /// Parses `text` to milliseconds since 1970, and returns whether that is the time that the text shows. Java picks the century of a
+    /// two-digit year by the clock; this uses `now_ms`, the time of the message, so that the result is the same after a takeover.
+    pub(crate) fn parse(&self, text: &str, now_ms: i64) -> Option<(i64, bool)> {
         let century_from = century_start(now_ms);
-        let mut fields = ParsedDateFields::default();
+        let mut fields = ParsedDateFields { is_misread: self.has_minutes_for_month(), ..ParsedDateFields::default() };
         let mut cursor = Cursor { text };
         for (position, part) in self.parts.iter().enumerate() {
             match part {
@@ -67,17 +74,19 @@ impl DateFormat {
                 Part::Field(letter, count) => {
                     let digits_max = self.parts.get(position + 1).is_some_and(is_number).then_some(*count);
                     let field = PatternField { position, letter: *letter, count: *count, digits_max };
+                    let before = cursor.text.len();
                     fields.read(&mut cursor, field, century_from)?;
+                    let digits = before - cursor.text.len();
+                    fields.is_misread |=
+                        self.is_fraction(position) && digits != MILLISECOND_DIGITS && fields.millisecond != 0;
                 }
             }
         }
-        let ms = fields.moment();
         // In the window's first year, the exact date decides the century.
-        if fields.is_ambiguous && ms < century_from {
+        if fields.is_ambiguous && fields.moment() < century_from {
             fields.year = fields.year.map(|year| year + 100);
-            return Some(fields.moment());
         }
-        Some(ms)
+        Some((fields.moment(), !fields.is_misread && fields.is_in_calendar()))
     }
 }
 
@@ -190,6 +199,7 @@ impl ParsedDateFields {
             _ if UNREAD.contains(&letter) => return None,
             _ => {
                 let number = cursor.number(digits_max)?;
+                self.has_twelve |= letter == 'h' && number == 12;
                 match letter {
                     'M' | 'L' => self.month = Some(number),
                     'd' => self.day = Some((position, number)),
@@ -198,9 +208,9 @@ impl ParsedDateFields {
                     'k' => self.hour = Some((position, if number == 24 { 0 } else { number })),
                     'K' => self.half_day_hour = Some((position, number)),
                     'h' => self.half_day_hour = Some((position, if number == 12 { 0 } else { number })),
-                    'm' => self.rest_ms += number * 60_000,
-                    's' => self.rest_ms += number * 1000,
-                    _ => self.rest_ms += number,
+                    'm' => self.minute = number,
+                    's' => self.second = number,
+                    _ => self.millisecond = number,
                 }
             }
         }
@@ -219,11 +229,33 @@ impl ParsedDateFields {
         Some(())
     }
 
+    /// Returns whether no field has overflowed into the next, as the 30th of February does, or was overruled by another.
+    fn is_in_calendar(&self) -> bool {
+        let date = CalendarFields::of(self.days().wrapping_mul(DAY_MS));
+        let hours = if self.minute == 0 && self.second == 0 { 0..=24 } else { 0..=23 };
+        self.month.is_none_or(|month| month == i64::from(date.month))
+            && self.day.is_none_or(|(_, day)| day == i64::from(date.day))
+            && self.day_of_year.is_none_or(|(_, day)| day == i64::from(date.day_of_year))
+            && hours.contains(&self.hour_of_day())
+            && (0..60).contains(&self.minute)
+            // A leap second is the next minute's first.
+            && (0..=60).contains(&self.second)
+            && (0..1000).contains(&self.millisecond)
+            // Without AM or PM, 12:30 becomes 00:30.
+            && (self.half_day.is_some() || self.hour.is_some() || !self.has_twelve)
+    }
+
     fn moment(&self) -> i64 {
+        let of_day_ms = ((self.hour_of_day() * 60 + self.minute) * 60 + self.second) * 1000 + self.millisecond;
+        // Java wraps around, too.
+        self.days().wrapping_mul(DAY_MS).wrapping_add(of_day_ms - self.offset_ms)
+    }
+
+    fn days(&self) -> i64 {
         let year = self.year.unwrap_or(1970);
         let year = if self.is_before_christ { 1 - year } else { year };
         let month = self.month.unwrap_or(1);
-        let days = match (self.day, self.day_of_year, self.weekday) {
+        match (self.day, self.day_of_year, self.weekday) {
             (None, None, Some(weekday)) => {
                 let first = days_of(year, month, 1);
                 first + (weekday - (first + 4)).rem_euclid(7)
@@ -232,9 +264,7 @@ impl ParsedDateFields {
                 days_of(year, 1, number)
             }
             (day, ..) => days_of(year, month, day.map_or(1, |(_, number)| number)),
-        };
-        // Java wraps around, too.
-        days.wrapping_mul(DAY_MS).wrapping_add(self.hour_of_day() * 3_600_000 + self.rest_ms - self.offset_ms)
+        }
     }
 
     fn hour_of_day(&self) -> i64 {

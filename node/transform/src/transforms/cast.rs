@@ -43,7 +43,7 @@ fn list(is_in: fn(Type) -> bool) -> String {
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    let uses_defaults = section.flag("replace.null.with.default", true);
+    let uses_defaults = section.uses_defaults();
     let specs = section.list("spec")?;
     match parse_specs(&specs) {
         Ok((casts, whole)) => {

@@ -22,7 +22,7 @@ struct ExtractField {
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    let uses_defaults = section.flag("replace.null.with.default", true);
+    let uses_defaults = section.uses_defaults();
     let path = read_path(section, "field")?;
     Some(Arc::new(ExtractField { side, path, uses_defaults }))
 }

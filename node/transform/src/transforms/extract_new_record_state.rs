@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use twinfeed_config::KeyReader;
+
 use super::{Transform, require_struct};
 use crate::{
     cache::SchemaCache,
@@ -49,6 +51,15 @@ struct ExtractNewRecordState {
     schemas: SchemaCache<Arc<Schema>>,
 }
 
+/// Returns whether `replace.null.with.default` is false by default throughout a sink with these keys. That is so if the sink unwraps
+/// change events: their schemas have the defaults of the columns, but a null in them is a NULL in the source table.
+#[doc(hidden)]
+pub fn keeps_nulls(keys: &KeyReader<'_>) -> bool {
+    let value = |name: &str| keys.under(name).find_map(|(rest, value)| rest.is_empty().then_some(value));
+    let aliases = split_list(value("transforms").unwrap_or_default());
+    aliases.iter().any(|alias| value(&format!("transforms.{alias}.type")) == Some(CLASS))
+}
+
 pub(super) fn read(section: &mut Section<'_>, _: RecordPart) -> Option<Arc<dyn Transform>> {
     if section.optional("drop.fields.header.name").is_some_and(|name| !name.is_empty()) {
         section.error("drop.fields.header.name", "Dropping fields by a header is not supported", "use ReplaceField");
@@ -64,15 +75,14 @@ pub(super) fn read(section: &mut Section<'_>, _: RecordPart) -> Option<Arc<dyn T
         fields: read_additions(section, "add.fields", "add.fields.prefix"),
         headers: read_additions(section, "add.headers", "add.headers.prefix"),
         topic_field,
-        uses_defaults: section.flag("replace.null.with.default", true),
+        uses_defaults: section.uses_defaults(),
         schemas: SchemaCache::default(),
     }))
 }
 
 /// Returns what becomes of deletes, and whether tombstones are kept.
 fn read_mode(section: &mut Section<'_>) -> Option<(Deletes, bool)> {
-    let [mode, old_mode, old_tombstones] = [MODE, OLD_MODE, OLD_TOMBSTONES].map(|key| section.raw(key));
-    if mode.is_none() && old_mode.or(old_tombstones).is_some() {
+    if [OLD_MODE, OLD_TOMBSTONES].map(|old| section.renamed(old, MODE)) != [MODE; 2] {
         let deletes = match section.choice(OLD_MODE, &["drop", "rewrite", "none"], "drop")? {
             "drop" => Deletes::Drop,
             "rewrite" => Deletes::Rewrite,

@@ -38,7 +38,7 @@ fn read_names(section: &mut Section<'_>, name: &'static str) -> Option<Vec<Arc<s
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    let uses_defaults = section.flag("replace.null.with.default", true);
+    let uses_defaults = section.uses_defaults();
     let fields = read_names(section, "fields");
     let headers = read_names(section, "headers").and_then(|names| free_names(section, "headers", names));
     section.required("operation")?;

@@ -40,7 +40,7 @@ struct InsertField {
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    let uses_defaults = section.flag("replace.null.with.default", true);
+    let uses_defaults = section.uses_defaults();
     let text = section.optional("static.value");
     let mut insertions = Vec::new();
     let mut insert = |spec: Option<String>, source| {

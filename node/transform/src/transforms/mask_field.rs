@@ -22,7 +22,7 @@ struct MaskField {
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    let uses_defaults = section.flag("replace.null.with.default", true);
+    let uses_defaults = section.uses_defaults();
     let replacement = section.optional("replacement");
     if replacement.as_deref() == Some("") {
         section.invalid("replacement", "", "String must be non-empty");

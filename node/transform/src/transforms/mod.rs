@@ -20,6 +20,7 @@ mod value_to_key;
 use std::{fmt, sync::Arc};
 
 pub(crate) use classes::{CLASSES, Class, PACKAGE};
+pub use extract_new_record_state::keeps_nulls;
 
 use crate::{
     data::{JavaMap, Struct, Value},

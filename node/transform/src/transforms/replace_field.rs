@@ -26,9 +26,11 @@ struct ReplaceField {
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    let uses_defaults = section.flag("replace.null.with.default", true);
-    let exclude = section.names("exclude", Some(""));
-    let include = section.names("include", Some(""));
+    let uses_defaults = section.uses_defaults();
+    let [exclude, include] = [("blacklist", "exclude"), ("whitelist", "include")].map(|(old, new)| {
+        let name = section.renamed(old, new);
+        section.names(name, Some(""))
+    });
     let renames = read_renames(section)?;
     let mut originals = JavaMap::hashed();
     for (old, new) in renames.iter() {

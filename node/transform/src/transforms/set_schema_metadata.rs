@@ -21,7 +21,7 @@ struct SetSchemaMetadata {
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    let uses_defaults = section.flag("replace.null.with.default", true);
+    let uses_defaults = section.uses_defaults();
     let name = section.optional("schema.name").map(Arc::from);
     let text = section.optional("schema.version");
     let version = text.as_deref().and_then(|text| {

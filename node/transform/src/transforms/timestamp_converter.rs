@@ -9,7 +9,7 @@ use crate::{
     exception::{Exception, connect, data, null_pointer},
     record::{ChainRecord, Data, RecordPart},
     section::Section,
-    time::{DAY_MS, DateFormat},
+    time::{DAY_MS, DateFormat, print_iso},
 };
 
 const PURPOSE: &str = "converting timestamp formats";
@@ -42,6 +42,8 @@ struct TimestampConverter {
     format: Option<DateFormat>,
     precision: Precision,
     uses_defaults: bool,
+    /// A time that Connect would silently change is an error, as in a sink.
+    is_strict: bool,
     schemas: SchemaCache<Arc<Schema>>,
 }
 
@@ -65,7 +67,7 @@ fn pick<T: Copy>(table: &[(&str, T)], name: &str) -> Option<T> {
 }
 
 pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dyn Transform>> {
-    let uses_defaults = section.flag("replace.null.with.default", true);
+    let uses_defaults = section.uses_defaults();
     let field = Arc::from(section.optional("field").unwrap_or_default());
     let precision = section.choice("unix.precision", &PRECISIONS.map(|(name, _)| name), "milliseconds");
     let format = read_format(section);
@@ -89,6 +91,7 @@ pub(super) fn read(section: &mut Section<'_>, side: RecordPart) -> Option<Arc<dy
         format,
         precision: pick(&PRECISIONS, precision?)?,
         uses_defaults,
+        is_strict: section.is_sink,
         schemas: SchemaCache::default(),
     }))
 }
@@ -100,7 +103,10 @@ fn read_format(section: &mut Section<'_>) -> Option<Option<DateFormat>> {
         return Some(None);
     }
     match DateFormat::compile(&pattern) {
-        Ok(format) => Some(Some(format)),
+        Ok(format) => {
+            format.mistake().into_iter().for_each(|why| section.warn("format", format!("can give wrong times: {why}")));
+            Some(Some(format))
+        }
         Err(why) => {
             let message = format!(
                 "TimestampConverter requires a SimpleDateFormat-compatible pattern for string timestamps: {pattern}"
@@ -109,6 +115,12 @@ fn read_format(section: &mut Section<'_>) -> Option<Option<DateFormat>> {
             None
         }
     }
+}
+
+fn wrong_time(format: &DateFormat, effect: &str) -> Exception {
+    let why =
+        format.mistake().unwrap_or("a field is out of range, or a fraction of a second does not have three digits");
+    data(format!("The pattern ({}) would {effect}: {why}", format.pattern))
 }
 
 fn form_of_schema(schema: &Schema) -> Result<Form, Exception> {
@@ -151,10 +163,14 @@ impl TimestampConverter {
                         "Cannot invoke \"java.text.SimpleDateFormat.parse(String)\" because \"config.format\" is null",
                     )
                 })?;
-                format.parse(text, now_ms).ok_or_else(|| {
-                    let pattern = &format.pattern;
-                    data(format!("Could not parse timestamp: value ({text}) does not match pattern ({pattern})"))
-                })
+                let pattern = &format.pattern;
+                match format.parse(text, now_ms) {
+                    Some((ms, is_exact)) if is_exact || !self.is_strict => Ok(ms),
+                    Some((ms, _)) => Err(wrong_time(format, &format!("read value ({text}) as {}", print_iso(ms)))),
+                    None => Err(data(format!(
+                        "Could not parse timestamp: value ({text}) does not match pattern ({pattern})"
+                    ))),
+                }
             }
             (Form::Unix, Value::Int64(number)) => Ok(match self.precision {
                 Precision::Seconds => number.saturating_mul(1000),
@@ -198,7 +214,11 @@ impl TimestampConverter {
             return Ok(Value::Null);
         }
         let form = form.map_or_else(|| form_of_value(value), Ok)?;
-        Ok(self.write(self.read(value, form, now_ms)?))
+        let ms = self.read(value, form, now_ms)?;
+        match self.format.as_ref().filter(|it| self.is_strict && self.target == Form::String && it.misprints(ms)) {
+            Some(format) => Err(wrong_time(format, &format!("write {} as {}", print_iso(ms), format.print(ms)))),
+            None => Ok(self.write(ms)),
+        }
     }
 
     fn convert_field(&self, schema: &Arc<Schema>, value: &Value, now_ms: i64) -> Result<Data, Exception> {

@@ -21,7 +21,7 @@ struct ValueToKey {
 }
 
 pub(super) fn read(section: &mut Section<'_>, _side: RecordPart) -> Option<Arc<dyn Transform>> {
-    let uses_defaults = section.flag("replace.null.with.default", true);
+    let uses_defaults = section.uses_defaults();
     let fields = section.names("fields", None)?;
     Some(Arc::new(ValueToKey { fields, uses_defaults, schemas: SchemaCache::default() }))
 }

@@ -18,7 +18,7 @@ use twinfeed_writer::{
 };
 
 use super::pages::{Pages, without};
-use crate::{RequestError, Subscription, archive::request_page};
+use crate::{RequestError, Subscription, archive::request_page, http_request::RequestContext};
 
 /// The pauses of all requests while the archive is overloaded or cannot be reached, unless it asks for longer ones.
 const OUTAGE_BACKOFF: Backoff = Backoff::from_millis(500, 30_000);
@@ -146,7 +146,8 @@ impl Archive {
             while let Some(at) = self.take_turn(interval) {
                 sleep_until(at).await;
             }
-            let error = match request_page(&self.feed, &Default::default(), &self.spec, request).await {
+            let context = RequestContext::new(&self.feed, &Default::default());
+            let error = match request_page(&self.feed, &context, &self.spec, request).await {
                 Err(error) if error.concerns_all => error,
                 result => return result,
             };

@@ -47,7 +47,7 @@ pub(crate) async fn fetch(
 ) -> (Result<ArchivePage, FetchError>, String) {
     let server = listen().await;
     let (feed, options) = configure(&server, keys);
-    let provider = Provider::new(feed, options.weights);
+    let provider = Provider::new(feed, &options);
     let spec = options.archive.expect("an archive");
     let responses = [response];
     let (page, mut requests) = tokio::join!(provider.page(&spec, request), serve(&server, &responses));
@@ -108,7 +108,7 @@ async fn a_book_is_fetched_with_its_number_and_wrapped_with_its_symbol() {
         ("twinfeed.snapshot.update.match", "/e=depth"),
     ];
     let (feed, options) = configure(&server, &[&BOOKS[..], &keys].concat());
-    let provider = Provider::new(feed, options.weights);
+    let provider = Provider::new(feed, &options);
     let books = options.books.expect("books");
     let responses = [("200 OK", "{\"data\":{\"id\":\"12\"}}\n")];
     let (book, requests) = tokio::join!(provider.book(&books, "A&B"), serve(&server, &responses));

@@ -33,7 +33,7 @@ const KEYS: [(&str, &str); 8] = [
 /// Returns two connectors of one node.
 fn providers(server: &Listening, keys: &[(&str, &str)]) -> ([Provider; 2], FeedOptions) {
     let (feed, options) = configure(server, &[&KEYS, keys].concat());
-    ([feed.clone(), feed].map(|feed| Provider::new(feed, options.weights)), options)
+    ([feed.clone(), feed].map(|feed| Provider::new(feed, &options)), options)
 }
 
 fn request(range: ArchiveRange) -> ArchiveRequest {

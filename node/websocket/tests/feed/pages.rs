@@ -144,7 +144,7 @@ async fn an_outage_concerns_all_requests_and_a_refusal_only_its_own() {
 #[tokio::test]
 async fn a_page_token_that_looks_like_a_reference_is_not_sent() {
     let (feed, options) = configure(&listen().await, &[PAGED, LIST, ("twinfeed.backfill.page.field", "/next")]);
-    let (provider, spec) = (Provider::new(feed, options.weights), options.archive.expect("an archive"));
+    let (provider, spec) = (Provider::new(feed, &options), options.archive.expect("an archive"));
     let error = provider.page(&spec, &request(Some("${env:HOME}"), None)).await.expect_err("an error");
     assert!(error.reason.contains("looks like a reference"), "{error:?}");
 }

@@ -25,6 +25,10 @@ fn invalid_values_name_their_key() {
     assert!(read(&[]).unwrap_err().contains("connection.url"));
     for (key, value) in [
         ("connection.attempts", "0"),
+        ("connection.pasword", "x"),
+        ("connection.username", "x"),
+        ("connection.current_schema", "x"),
+        ("connection.sslNegotiation", "direct"),
         ("db.timezone", "Europe/Nowhere"),
         ("db.timezone", "+02:60"),
         ("quote.sql.identifiers", "sometimes"),

@@ -1,36 +1,14 @@
 //! Validates a sink's `consumer.override.*` settings. Pure.
 
+use twinfeed_config::nearest;
 use twinfeed_model::{
     classes::CONSUMER_OVERRIDE_PREFIX,
     connector::Config,
     spec::{FieldError, Warning},
 };
 
-/// Prefixes of settings that only tune a Java consumer or its group membership, and cannot change what is written.
-const TUNING: [&str; 22] = [
-    "allow.auto.create.topics",
-    "auto.commit.",
-    "check.crcs",
-    "client.",
-    "connections.",
-    "default.api.timeout.ms",
-    "enable.auto.commit",
-    "enable.metrics.push",
-    "fetch.",
-    "group.instance.id",
-    "group.protocol",
-    "heartbeat.",
-    "max.partition.fetch.bytes",
-    "max.poll.",
-    "metadata.",
-    "metric",
-    "partition.assignment.strategy",
-    "receive.buffer.bytes",
-    "reconnect.",
-    "request.timeout.ms",
-    "retry.backoff.",
-    "session.timeout.ms",
-];
+/// The settings with an effect. The others only tune a Java consumer or its group membership, or are unknown to it.
+const USED: [&str; 3] = ["group.id", "auto.offset.reset", "isolation.level"];
 
 /// How a sink reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,14 +48,19 @@ pub fn consumer_settings(connector: &str, given: &Config) -> Result<(ConsumerSet
                 settings.reads_uncommitted = value == "read_uncommitted";
             }
             ("isolation.level", _) => refuse("it must be read_committed or read_uncommitted"),
-            _ if TUNING.iter().any(|prefix| name.starts_with(prefix)) => {
-                warnings
-                    .push(Warning { key, message: "accepted and not used: the node tunes its consumers".to_owned() });
-            }
             _ if ["bootstrap.", "sasl.", "security.", "ssl."].iter().any(|prefix| name.starts_with(prefix)) => {
                 refuse("brokers and Kafka security are configured on the node, in node.toml under [kafka]");
             }
-            _ => refuse("the settings with an effect are group.id, auto.offset.reset and isolation.level"),
+            _ if name == "interceptor.classes"
+                || name.ends_with(".deserializer") && !value.ends_with(".ByteArrayDeserializer") =>
+            {
+                refuse("it loads code that can change the records");
+            }
+            _ if nearest(name, USED.into_iter()).is_some() => {
+                refuse("the settings with an effect are group.id, auto.offset.reset and isolation.level");
+            }
+            _ => warnings
+                .push(Warning { key, message: "accepted and not used: the node tunes its consumers".to_owned() }),
         }
     }
     if errors.is_empty() { Ok((settings, warnings)) } else { Err(errors) }

@@ -118,7 +118,7 @@ impl Settings {
             ignores_unknown_fields: section.choice("twinfeed.unknown.fields", &["fail", "ignore"], "fail")
                 == Some("ignore"),
             scrubs_names: section.flag("scrub.invalid.names", false),
-            uses_defaults: section.flag("replace.null.with.default", true),
+            uses_defaults: section.uses_defaults(),
             has_metadata: section.flag("connect.meta.data", true),
             message: is_protobuf.then(|| section.optional("twinfeed.message")).flatten(),
             nullables,
