@@ -15,7 +15,7 @@ tests:
   - {eval_time: 9m, alertname: WebSocketDisconnected, exp_alerts: [{exp_labels: {connector: c, severity: critical},
      exp_annotations: {summary: 'Connector c has no connection to its feed and is losing messages', runbook_url: 'docs/troubleshooting.md#no-records-arrive'}}]}
   - {eval_time: 3m, alertname: QueueNearlyFull, exp_alerts: [{exp_labels: {connector: c, severity: critical},
-     exp_annotations: {summary: 'The buffer of connector c is over 80 % full', runbook_url: 'docs/spill.md'}}]}
+     exp_annotations: {summary: 'The buffer of connector c is over 80 % full', runbook_url: 'docs/kafka.md#outages'}}]}
 # Being at risk for a minute, as in a planned move, does not alert. Ten minutes does.
 - interval: 30s
   input_series:

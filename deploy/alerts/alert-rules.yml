@@ -54,7 +54,7 @@ groups:
   - {alert: HighProcessingLag, expr: 'max by (cluster, connector)(twinfeed_unacked_records) > 10000', for: 5m, labels: {severity: warning},
      annotations: {summary: 'Over 10,000 records of connector {{ $labels.connector }} are waiting for Kafka', runbook_url: 'docs/operations.md#alerts'}}
   - {alert: QueueNearlyFull, expr: 'max by (cluster, connector)(connector:twinfeed_queue_utilization:ratio) > 0.8', for: 1m, labels: {severity: critical},
-     annotations: {summary: 'The buffer of connector {{ $labels.connector }} is over 80 % full', runbook_url: 'docs/spill.md'}}
+     annotations: {summary: 'The buffer of connector {{ $labels.connector }} is over 80 % full', runbook_url: 'docs/kafka.md#outages'}}
   - {alert: FrequentReconnections, expr: 'sum by (cluster, connector, feed)(increase(twinfeed_feed_reconnects_total[5m])) > 10 or sum by (cluster, connector, feed)(increase(twinfeed_feed_reconnects_total[1h])) > 5', labels: {severity: warning},
      annotations: {summary: 'Connector {{ $labels.connector }} keeps reconnecting to its feed', runbook_url: 'docs/operations.md#alerts'}}
   - {alert: TaskFallingBehind, expr: 'min by (cluster, connector, task)(min_over_time(twinfeed_task_lag[5m])) > max by (cluster, connector, task)(max_over_time(twinfeed_task_lag[5m] offset 10m))', for: 10m, labels: {severity: warning},
@@ -72,8 +72,8 @@ groups:
      annotations: {summary: 'One more failed node would end the quorum', runbook_url: 'docs/troubleshooting.md#a-node-does-not-start-or-join'}}
   - {alert: RaftLeaderFlapping, expr: 'increase(twinfeed_raft_leader_changes_total[1h]) > 3', labels: {severity: warning},
      annotations: {summary: 'The leader has changed more than three times in an hour', runbook_url: 'docs/troubleshooting.md#owners-move-unexpectedly'}}
-  - {alert: CertificateExpires, expr: 'twinfeed_certificate_expiry_timestamp_seconds - time() < 14 * 86400', labels: {severity: warning},
-     annotations: {summary: 'The certificate of node {{ $labels.instance }} expires within 14 days', runbook_url: 'docs/security.md#tls-between-nodes'}}
+  - {alert: CertificateExpires, expr: 'twinfeed_certificate_warning_timestamp_seconds <= time()', labels: {severity: warning},
+     annotations: {summary: 'The certificate of node {{ $labels.instance }} expires soon', runbook_url: 'docs/security.md#tls-between-nodes'}}
   # Between scrapes, `increase` extrapolates one fenced producer, which is normal in a takeover, to slightly more than 1.
   - {alert: ProducerFenced, expr: 'sum by (cluster, connector)(increase(twinfeed_producer_fenced_total[10m])) > 1.5', labels: {severity: warning},
      annotations: {summary: 'Kafka has repeatedly fenced the producer of connector {{ $labels.connector }}', runbook_url: 'docs/troubleshooting.md#owners-move-unexpectedly'}}

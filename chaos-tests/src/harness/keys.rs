@@ -48,7 +48,18 @@ impl ClusterCertificates {
 
     /// Runs `twinfeed tls` on the directory that the nodes read.
     pub fn tls(&self, arguments: &[&str]) -> Result<()> {
-        let mut command = std::process::Command::new(binary("twinfeed")?);
+        self.run_tls(std::process::Command::new(binary("twinfeed")?), arguments)
+    }
+
+    /// Runs `twinfeed tls` as if this many days ago.
+    #[doc(hidden)]
+    pub fn tls_days_ago(&self, days: u32, arguments: &[&str]) -> Result<()> {
+        let mut command = std::process::Command::new("faketime");
+        command.args(["-f", &format!("-{days}d")]).arg(binary("twinfeed")?);
+        self.run_tls(command, arguments)
+    }
+
+    fn run_tls(&self, mut command: std::process::Command, arguments: &[&str]) -> Result<()> {
         let output = command.arg("tls").args(arguments).arg("--out").arg(&self.directory).output()?;
         ensure!(output.status.success(), "twinfeed tls {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(())

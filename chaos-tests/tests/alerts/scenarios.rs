@@ -298,16 +298,17 @@ fn undrain(fixture: &mut AlertFixture) -> Result<()> {
 }
 
 fn certificates_end(fixture: &mut AlertFixture) -> Result<()> {
-    renew(fixture, "10")
+    renew(fixture, 6, "7")
 }
 
 fn certificates_renewed(fixture: &mut AlertFixture) -> Result<()> {
-    renew(fixture, "365")
+    // A new certificate for a week causes no alert.
+    renew(fixture, 0, "7")
 }
 
 /// Renews the certificates and waits for the nodes, which check their files every second.
-fn renew(fixture: &mut AlertFixture, days: &str) -> Result<()> {
-    fixture.cluster.protect(Tls::Required)?.tls(&["renew", "--days", days])?;
+fn renew(fixture: &mut AlertFixture, days_ago: u32, days: &str) -> Result<()> {
+    fixture.cluster.protect(Tls::Required)?.tls_days_ago(days_ago, &["renew", "--days", days])?;
     fixture.seconds(3);
     Ok(())
 }

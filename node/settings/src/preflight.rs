@@ -123,9 +123,11 @@ fn node_credentials(findings: &mut Findings<'_>, config: &NodeConfig) -> Option<
     if certificate.not_after <= SystemTime::now() {
         let advice = "renew it with `twinfeed tls renew`";
         findings.warnings.push(format!("the certificate {path} has expired, so peers will reject it; {advice}"));
-    } else if let Some(expiry) = credentials.expiry() {
+    } else {
         let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-        findings.warnings.extend(expiry.problem("this node", now_s));
+        findings
+            .warnings
+            .extend(credentials.expiries().into_iter().filter_map(|it| it.problem("this node", now_s)).take(1));
     }
     Some(credentials)
 }

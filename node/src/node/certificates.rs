@@ -40,7 +40,7 @@ pub(super) async fn watch(credentials: Credentials, raft: RaftHandle, node: Stri
             }
         }
         let now_s = wall_ms() / 1_000;
-        let expiry = credentials.expiry().filter(|expiry| expiry.is_near(now_s));
+        let expiry = credentials.expiries().into_iter().filter(|expiry| expiry.is_near(now_s)).min();
         raft.set_certificate_expiry(expiry);
         if let Some(warning) = expiry.and_then(|expiry| notices.expiry_warning(expiry, now_s)) {
             event("certificate.expires", warning);
@@ -94,9 +94,9 @@ mod tests {
     }
 
     #[test]
-    fn expiry_is_reported_daily_in_the_last_two_weeks() {
+    fn expiry_is_reported_daily_once_it_is_near() {
         let mut notices = Notices::default();
-        let expiry = Expiry { at_s: 100 * DAY_S, is_of_ca: false };
+        let expiry = Expiry { at_s: 100 * DAY_S, is_of_ca: false, warning_s: 86 * DAY_S };
         let times_s = [80 * DAY_S, 90 * DAY_S, 90 * DAY_S + 1, 91 * DAY_S, 101 * DAY_S];
         let has_expired = times_s.map(|at_s| notices.expiry_warning(expiry, at_s).map(|it| it.contains("expired at")));
         assert_eq!(has_expired, [None, Some(false), None, Some(false), Some(true)]);

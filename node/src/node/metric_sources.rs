@@ -18,6 +18,9 @@ pub(super) fn connect(metrics: &Metrics, admin: &Admin, worker: &Worker, credent
     });
     let tasks = admin.tasks.clone();
     metrics.derive_tasks_from(move || tasks.borrow().iter().filter_map(|(id, it)| task_facts(id, it)).collect());
+    let expiries = move || credentials.iter().flat_map(Credentials::expiries).collect::<Vec<_>>();
+    let source = expiries.clone();
+    metrics.derive_certificate_warning_from(move || source().iter().map(|it| it.warning_s).min());
     let admin = admin.clone();
     let streams = worker.reports();
     let relayed = worker.relayed();
@@ -44,7 +47,7 @@ pub(super) fn connect(metrics: &Metrics, admin: &Admin, worker: &Worker, credent
             },
             peers: peers.collect(),
             relay: RelayFacts { sent: relayed.sent(), received: relayed.received() },
-            certificate_ends_s: credentials.as_ref().and_then(Credentials::expiry).map(|it| it.at_s as f64),
+            certificate_ends_s: expiries().iter().min().map(|it| it.at_s as f64),
         }
     });
 }

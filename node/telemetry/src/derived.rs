@@ -30,6 +30,7 @@ pub(super) struct Derived {
     pub(super) source: OnceLock<Source<Facts>>,
     pub(super) risks: OnceLock<Source<Risks>>,
     pub(super) tasks: OnceLock<Source<Vec<TaskFacts>>>,
+    pub(super) certificate_warning_s: OnceLock<Source<Option<u64>>>,
     pub(super) node_name: String,
 }
 
@@ -312,7 +313,12 @@ impl Collector for Derived {
         completeness(&mut encoder, &facts)?;
         health(&mut encoder, &self.risks())?;
         tasks::encode(&mut encoder, &self.tasks.get().map(|source| source()).unwrap_or_default())?;
-        cluster(&mut encoder, &facts)
+        cluster(&mut encoder, &facts)?;
+        let Some(at_s) = self.certificate_warning_s.get().and_then(|source| source()) else { return Ok(()) };
+        let help = "Unix time from which this node warns that its certificate or one of its CAs expires";
+        let metric =
+            encoder.encode_descriptor("certificate_warning_timestamp_seconds", help, None, MetricType::Gauge)?;
+        sample(metric, &Value::Gauge(at_s as f64))
     }
 }
 

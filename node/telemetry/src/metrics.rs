@@ -104,6 +104,12 @@ impl Metrics {
         let _ = self.inner.derived.tasks.set(Box::new(source));
     }
 
+    /// Sets the source of the Unix time from which this node warns of a certificate's expiry, like [`Self::derive_from`].
+    #[doc(hidden)]
+    pub fn derive_certificate_warning_from(&self, source: impl Fn() -> Option<u64> + Send + Sync + 'static) {
+        let _ = self.inner.derived.certificate_warning_s.set(Box::new(source));
+    }
+
     /// Returns the current verdicts.
     pub(super) fn risks(&self) -> Risks {
         self.inner.derived.risks()

@@ -75,6 +75,7 @@ fn metrics(facts: Facts) -> (Metrics, Arc<Mutex<Facts>>) {
         ..TaskFacts::default()
     };
     metrics.derive_tasks_from(move || vec![task.clone()]);
+    metrics.derive_certificate_warning_from(|| Some(1_799_000_000));
     (metrics, facts)
 }
 

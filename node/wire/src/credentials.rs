@@ -40,7 +40,7 @@ pub struct Credentials {
 /// The last valid contents of the files, parsed.
 pub(crate) struct LoadedCredentials {
     pem: PemContents,
-    expiry: Option<Expiry>,
+    expiries: Vec<Expiry>,
     pub(crate) own: Option<(Arc<CertifiedKey>, Certificate)>,
     pub(crate) roots: Arc<RootCertStore>,
     /// Whether a CA file is configured, so that clients can present certificates.
@@ -98,10 +98,10 @@ impl Credentials {
         self.current().own.as_ref().map(|(_, certificate)| certificate.clone())
     }
 
-    /// Returns the earliest expiry in the chain of the local certificate.
+    /// Returns the expiry of each certificate in the chain of the local certificate.
     #[doc(hidden)]
-    pub fn expiry(&self) -> Option<Expiry> {
-        self.current().expiry
+    pub fn expiries(&self) -> Vec<Expiry> {
+        self.current().expiries.clone()
     }
 
     pub(crate) fn current(&self) -> Arc<LoadedCredentials> {
@@ -147,7 +147,7 @@ impl LoadedCredentials {
         let has_authority = files.authority.is_some();
         Ok(Self {
             pem,
-            expiry: chain.as_deref().and_then(Expiry::of),
+            expiries: chain.as_deref().map(Expiry::of).unwrap_or_default(),
             own,
             roots: Arc::new(roots),
             has_ca: has_authority,

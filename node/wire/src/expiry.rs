@@ -1,4 +1,4 @@
-//! The earliest expiry in a certificate's chain, and its description. Pure.
+//! The expiries in a certificate's chain, and their descriptions. Pure.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -6,8 +6,10 @@ use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use x509_parser::{certificate::X509Certificate, extensions::ParsedExtension, prelude::FromDer as _};
 
-/// An expiry is reported from this long before it. The alert `CertificateExpires` has the same threshold.
-const WARN_BEFORE_S: u64 = 14 * 24 * 60 * 60;
+/// An expiry is reported in the last fifth of the certificate's lifetime, but for at most two weeks. cert-manager renews a certificate
+/// when a third is left, so a renewal that works causes no warning.
+const WARNED_SHARE: u64 = 5;
+const WARNED_S_MAX: u64 = 14 * 24 * 60 * 60;
 /// The words by which `wsctl` recognises these problems in a status.
 pub const EXPIRES: &str = "has a certificate chain that expires at";
 pub const EXPIRED: &str = "has a certificate chain that expired at";
@@ -19,21 +21,29 @@ pub struct Expiry {
     pub at_s: u64,
     /// It is that of a CA's certificate, so renewing the holder's own does not help.
     pub is_of_ca: bool,
+    /// When the warning begins, in seconds since 1970. Release 0.3.0 sends only an expiry that it warns of, without this field.
+    #[serde(default)]
+    pub warning_s: u64,
 }
 
 impl Expiry {
     /// Follows the issuers of the first certificate through the others. A CA that it does not depend on, such as the former one
     /// during a rotation, does not count. Of a CA's several certificates, the one that lasts longest does.
-    pub(crate) fn of(certificates: &[CertificateDer<'_>]) -> Option<Self> {
+    pub(crate) fn of(certificates: &[CertificateDer<'_>]) -> Vec<Self> {
         let mut parsed = certificates.iter().filter_map(|der| Some(X509Certificate::from_der(der).ok()?.1));
-        let own = parsed.next()?;
+        let Some(own) = parsed.next() else { return Vec::new() };
         let others: Vec<_> = parsed.collect();
         let end_s = |it: &X509Certificate<'_>| it.validity().not_after.timestamp().max(0).unsigned_abs();
         let chain = std::iter::successors(Some(&own), |child| {
             others.iter().filter(|it| has_issued(it, child)).max_by_key(|it| end_s(it))
         });
+        let expiry = |(position, it): (usize, &X509Certificate<'_>)| {
+            let lifetime_s = end_s(it).saturating_sub(it.validity().not_before.timestamp().max(0).unsigned_abs());
+            let warning_s = end_s(it) - (lifetime_s / WARNED_SHARE).min(WARNED_S_MAX);
+            Self { at_s: end_s(it), is_of_ca: position > 0, warning_s }
+        };
         // A root is its own issuer.
-        chain.take(certificates.len()).enumerate().map(|(at, it)| Self { at_s: end_s(it), is_of_ca: at > 0 }).min()
+        chain.take(certificates.len()).enumerate().map(expiry).collect()
     }
 
     /// Returns a sentence about this node, if the expiry is near or past.
@@ -52,7 +62,7 @@ impl Expiry {
     }
 
     pub fn is_near(self, now_s: u64) -> bool {
-        self.at_s <= now_s + WARN_BEFORE_S
+        self.warning_s <= now_s
     }
 }
 
