@@ -1,4 +1,4 @@
-//! Fuzz targets for what recording a market reads: headers, checkpoints, the pages of an archive, and lists of symbols.
+//! Fuzz targets for what recording a market reads: headers, checkpoints, times, the pages of an archive, lists of symbols, and datasets.
 
 use std::{net::Ipv4Addr, ops::Range, sync::LazyLock};
 
@@ -7,7 +7,11 @@ use tokio::{
     net::TcpListener,
     runtime::{Builder, Runtime},
 };
-use twinfeed_kafka::{coverage::PeriodState, kafka::fuzzing::coverage};
+use twinfeed_kafka::{
+    coverage::PeriodState,
+    kafka::fuzzing::{self, coverage},
+    verdict::Catalog,
+};
 use twinfeed_model::spec::{ArchiveSpec, FeedOptions};
 use twinfeed_properties::encoding;
 use twinfeed_recipes::symbols::{Filter, Selection, of_document, of_key};
@@ -47,6 +51,33 @@ pub(super) fn checkpoints(bytes: &[u8]) {
     check_coverage(history, &[]);
 }
 
+/// Like [`checkpoints`], but each line begins with a character that stands for the id of a stream or of the market `m`.
+pub(super) fn verdict(bytes: &[u8]) {
+    let mut catalog = Catalog::default();
+    for (key, value) in String::from_utf8_lossy(bytes).lines().filter_map(|line| line.split_once(' ')) {
+        let mut key = key.chars();
+        key.next().into_iter().for_each(|id| catalog.insert(id.into(), key.as_str(), Some(value.as_bytes())));
+    }
+    let findings = fuzzing::verdict(&catalog, "m", WINDOW_MS).into_iter().flat_map(|verdict| verdict.overall.findings);
+    findings.for_each(|finding| assert!(!finding.period.is_empty(), "{finding:?}"));
+}
+
+/// The input is the time of a message, and the value of a flag such as `--from`.
+pub(super) fn times(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    assert_ne!(twinfeed_model::event_time::us(&text), Some(0));
+    let outcomes = [twinfeed_period::time(&text).err(), twinfeed_period::length(&text).err()];
+    assert!(outcomes.iter().flatten().all(|why| !why.is_empty()));
+}
+
+/// The input is a line with the length of a dataset's parts and the path of a manifest, followed by that manifest.
+pub(super) fn dataset(bytes: &[u8]) {
+    let Some((head, manifest)) = two_parts(bytes) else { return };
+    let head = String::from_utf8_lossy(head);
+    let Some((every, path)) = head.split_once(' ') else { return };
+    assert_ne!(twinfeed_export::day_of_part(every, path, manifest).as_deref(), Some(""));
+}
+
 fn check_coverage(history: History, headers: &[(&[u8], &[u8])]) {
     let rows = coverage(history, headers, WINDOW_MS);
     for complete in rows.iter().filter(|row| row.state == PeriodState::Complete) {
@@ -60,7 +91,10 @@ const ARCHIVES: [&[(&str, &str)]; 2] = [
     &[
         ("twinfeed.backfill.page.first", "0"),
         ("twinfeed.backfill.page.message.field", "/0"),
-        ("twinfeed.backfill.message", r#"{"t":{{/0}},"p":{{/1}}}"#),
+        (
+            "twinfeed.backfill.message",
+            r#"{"t":{{/0}},"p":{{/1 ~ number}},"at":{{/2 ~ rfc3339}},"side":{{/3 ~ b=buy s=sell}}}"#,
+        ),
     ],
     &[
         ("twinfeed.backfill.success.match", "/code=0"),

@@ -37,11 +37,12 @@ type Target = fn(&[u8]);
 const IGNORED_FIELD: &str = "left out";
 
 /// The targets by name. Each has a directory of that name in `corpora`.
-pub(crate) const TARGETS: [(&str, Target); 15] = [
+pub(crate) const TARGETS: [(&str, Target); 18] = [
     ("apply", apply),
     ("archive", markets::archive),
     ("checkpoints", markets::checkpoints),
     ("connector", connector),
+    ("dataset", markets::dataset),
     ("headers", markets::headers),
     ("identity", identity),
     ("node", node),
@@ -51,7 +52,9 @@ pub(crate) const TARGETS: [(&str, Target); 15] = [
     ("relay", |bytes| _ = relay::is_message(bytes)),
     ("snapshot", snapshot_of_a_merge),
     ("symbols", markets::symbols),
+    ("times", markets::times),
     ("transform", transform),
+    ("verdict", markets::verdict),
     ("websocket", websocket),
 ];
 

@@ -44,8 +44,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use twinfeed_kafka::kafka::Options;
 
-pub use self::args::Args;
 use self::topics::Topics;
+pub use self::{args::Args, dataset::fuzzing::day_of_part};
 
 /// Why there is no export.
 #[derive(Debug, thiserror::Error)]

@@ -35,7 +35,7 @@ pub(super) fn days(layout: Layout, parts: &Parts, period: &Range<u64>, retained_
             day.can_catch_up |= retained_ms.is_none_or(|retained_ms| retained_ms <= start_ms);
             continue;
         };
-        (day.parts, day.rows) = (day.parts + 1, day.rows + part.rows);
+        (day.parts, day.rows) = (day.parts + 1, day.rows.saturating_add(part.rows));
         for (kind, own) in &part.kinds {
             let (is_complete, can_improve) = day.kinds.entry(kind.clone()).or_insert((true, false));
             (*is_complete, *can_improve) = (*is_complete && own.complete, *can_improve || own.can_improve);

@@ -7,6 +7,7 @@
 //! | the line for each day, and the warning about retention; `--verify` | `days.rs`; `verification.rs` |
 
 mod days;
+pub(crate) mod fuzzing;
 mod market;
 mod parts;
 mod store;

@@ -103,7 +103,7 @@ impl Outlook {
 /// Returns why a new export of a part must not replace the former one. A verdict may get worse only through a gap that is known now.
 pub(super) fn loss(former: &FormerManifest, new: &FormerManifest, outlook: &Outlook) -> Option<String> {
     // A snapshot at a bound belongs to the part of its next update, which the former export may not have had.
-    let messages = |rows: &Counts| rows.live + rows.filled;
+    let messages = |rows: &Counts| rows.live.saturating_add(rows.filled);
     let fewer = former.symbols.iter().find_map(|(symbol, it)| {
         let (had, has) = (messages(&it.rows), new.symbols.get(symbol).map_or(0, |it| messages(&it.rows)));
         (has < had).then(|| format!("Kafka has only {has} of its {had} messages of {symbol:?}"))
