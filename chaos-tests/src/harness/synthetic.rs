@@ -1,4 +1,4 @@
-//! Writes the topic and the checkpoints of a connector as docs/records.md and docs/checkpoints.md describe them. No node can record
+//! Writes the topic and the checkpoints of a connector as docs/records.md and docs/contributing/checkpoints.md describe them. No node can record
 //! hours of the past within seconds, which the tests and benchmarks of datasets need.
 
 use std::time::Duration;

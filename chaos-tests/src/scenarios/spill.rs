@@ -23,7 +23,7 @@ pub(super) enum Spill {
 /// The smallest buffer allowed.
 const BUFFER_BYTES: u64 = 1 << 20;
 const OUTAGE_IN_FULL: Duration = Duration::from_secs(300);
-/// Maximum age of messages not yet on disk at a kill: half a second, per docs/spill.md. A busy debug build needs longer.
+/// Maximum age of messages not yet on disk at a kill: half a second, per docs/kafka.md. A busy debug build needs longer.
 const UNWRITTEN_MS_MAX: u64 = if cfg!(debug_assertions) { 3_000 } else { 500 };
 const WAIT_MAX: Duration = Duration::from_secs(120);
 

@@ -1,4 +1,4 @@
-//! The budget of weighted requests for each host, and its pauses after a refusal (docs/request-limits.md).
+//! The budget of weighted requests for each host, and its pauses after a refusal (docs/markets.md).
 //!
 //! Requests are spaced evenly and never saved up. So the limit holds wherever the provider's minute begins, and a node that takes
 //! the budgets over needs to know nothing about earlier requests. An [`Arbiter`] makes all nodes use the budgets of one.

@@ -1,4 +1,4 @@
-//! Keeps a cluster within a host's limit on attempts to connect (docs/request-limits.md).
+//! Keeps a cluster within a host's limit on attempts to connect (docs/markets.md).
 //!
 //! The leader gives the turns. Each request and each answer carries the attempts that its node knows of, so a new leader learns
 //! what its predecessor has allowed.

@@ -118,7 +118,7 @@ pub(super) const KEYS: [Key; 59] = [
         path: "cluster.epoch_floor",
         shape: Shape::Count { min: 0, max: 1 << 62 },
         default: "0",
-        doc: "Lower bound for the epochs of the cluster's records. If the cluster continues the topics of another cluster, or its data directories were restored from copies, set it to at least the highest epoch in any of those topics. Read at every start: a value above the cluster's floor raises it, and a lower one has no effect. See docs/upgrade.md.",
+        doc: "Lower bound for the epochs of the cluster's records. If the cluster continues the topics of another cluster, or its data directories were restored from copies, set it to at least the highest epoch in any of those topics. Read at every start: a value above the cluster's floor raises it, and a lower one has no effect. See docs/backup.md.",
     },
     Key {
         path: "cluster.heartbeat",

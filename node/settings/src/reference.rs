@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt::Write};
 
 use twinfeed_config::KeyKind;
 use twinfeed_model::{
-    classes::{ALL_CLASSES, all_tables},
+    classes::{ALL_CLASSES, WEBSOCKET_CLASS, all_tables},
     connector::Config,
     redaction::redacted_config,
     secret::{HIDDEN, Secret},
@@ -15,6 +15,31 @@ use super::{
     keys::{KEYS, Key, Shape},
     source::{RawValue, Values},
 };
+
+/// The sections of the keys of a WebSocket connector, each with the beginnings of its keys. A beginning does not repeat `twinfeed.`
+/// or `websocket.`.
+const FEED_TASKS: [(&str, &str); 13] = [
+    ("Naming a feed and its topic", "name connector. url kafka.topic"),
+    ("Connecting", ""),
+    ("Logging in", "auth. oauth2. headers tls."),
+    ("Subscribing", "subscri outgoing. messages.per.second"),
+    ("Recording many symbols", "symbol gap.numbers."),
+    ("Keeping a connection alive, and noticing a dead feed", "ping. pong. reply. idle. ignore. behind."),
+    ("Reconnecting and resuming", "reconnect. renew. close. age. cursor."),
+    ("Decoding, splitting and filtering messages", "payload. permessage. split channel. filter. value. errors."),
+    ("Merging the subscriptions", "redundancy secondary. dedup."),
+    ("Keeping order books", "snapshot."),
+    ("Reporting and filling gaps", "gap. backfill."),
+    ("Staying within a venue's limits", "host."),
+    ("Writing to Kafka", "topic. partition timestamp. commit. buffer. spill. writer tasks."),
+];
+
+/// Returns the title of a key's section. The longest beginning decides.
+fn task_of(key: &str) -> &'static str {
+    let name = key.trim_start_matches("twinfeed.").trim_start_matches("websocket.");
+    let beginnings = FEED_TASKS.iter().flat_map(|(title, all)| all.split(' ').map(move |it| (it, *title)));
+    beginnings.filter(|(it, _)| name.starts_with(it)).max_by_key(|(it, _)| it.len()).map_or("", |(_, title)| title)
+}
 
 /// Renders the documentation of all keys as Markdown.
 pub fn document() -> String {
@@ -39,16 +64,19 @@ pub fn document() -> String {
             .expect("writing to a String cannot fail");
     }
     text.push_str("\n## Keys of a connector\n");
-    let mut listed_titles = BTreeSet::new();
-    for table in ALL_CLASSES.iter().flat_map(|class| all_tables(class)) {
-        let title = table.title;
-        // Several classes share some tables.
-        if !listed_titles.insert(title) {
-            continue;
-        }
+    let mut add_table = |title: &str, keys: Vec<&twinfeed_config::Key>| {
         write!(text, "\n### {title}\n\n| key | type | default | |\n|---|---|---|---|\n")
             .expect("writing to a String cannot fail");
-        text.extend(table.keys.iter().map(row));
+        text.extend(keys.into_iter().map(row));
+    };
+    for (title, _) in FEED_TASKS {
+        add_table(title, WEBSOCKET_CLASS.keys().filter(|key| task_of(key.name) == title).collect());
+    }
+    // Several classes share some tables.
+    let mut listed_titles = BTreeSet::new();
+    let tables = ALL_CLASSES.iter().filter(|class| class.runs_as_tasks()).flat_map(|class| all_tables(class));
+    for table in tables.filter(|table| listed_titles.insert(table.title)) {
+        add_table(table.title, table.keys.iter().collect());
     }
     text.push('\n');
     text

@@ -27,7 +27,7 @@ impl Condition<'_> {
         let replicas = history.too_few_replicas.map(|[checkpoints, data]| {
             format!(
                 "the topic twinfeed-checkpoints-{} has a replication factor of {checkpoints}, and the data has {data}, so a broker that \
-                 is down can stop all exports; add replicas with kafka-reassign-partitions.sh (docs/checkpoints.md#replicas)",
+                 is down can stop all exports; add replicas with kafka-reassign-partitions.sh (docs/coverage.md#replicas)",
                 self.snapshot.state.cluster_id()
             )
         });

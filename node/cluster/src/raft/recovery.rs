@@ -159,7 +159,7 @@ fn no_cluster(options: &Options) -> Error {
 
 fn untrusted(path: &std::path::Path, why: &str) -> Error {
     Error::refused(format!(
-        "the store in {} cannot be trusted: {why}; recover from another node, or start a new cluster as docs/upgrade.md \
+        "the store in {} cannot be trusted: {why}; recover from another node, or start a new cluster as docs/backup.md \
          describes",
         path.display()
     ))

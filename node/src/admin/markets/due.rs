@@ -1,4 +1,4 @@
-//! Records in the checkpoint topic which symbols each market is to record (docs/checkpoints.md). Only the leader does so.
+//! Records in the checkpoint topic which symbols each market is to record (docs/contributing/checkpoints.md). Only the leader does so.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

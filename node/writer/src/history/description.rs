@@ -1,5 +1,5 @@
 //! The record that says what a stream is and how to read its messages, for programs that have only Kafka
-//! (docs/checkpoints.md). Persisted: never rename a field. It has no secret.
+//! (docs/contributing/checkpoints.md). Persisted: never rename a field. It has no secret.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,4 +1,4 @@
-//! The record in which the leader says which symbols a market was to record in a period (docs/checkpoints.md). Persisted: never
+//! The record in which the leader says which symbols a market was to record in a period (docs/contributing/checkpoints.md). Persisted: never
 //! rename a field.
 
 use std::{collections::BTreeMap, sync::Arc};

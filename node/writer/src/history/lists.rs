@@ -1,4 +1,4 @@
-//! Which lists of symbols a stream's connections have had, and when (docs/checkpoints.md). Pure.
+//! Which lists of symbols a stream's connections have had, and when (docs/contributing/checkpoints.md). Pure.
 //!
 //! The ledger calls a time complete on the word of any connection. That holds for a symbol only if every connection that can have
 //! given its word had the symbol, so a period is ascribed to the lists of all those connections.

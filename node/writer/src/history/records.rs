@@ -1,4 +1,4 @@
-//! The records of the checkpoint topic (docs/checkpoints.md). All are persisted: never rename a field, and add only fields
+//! The records of the checkpoint topic (docs/contributing/checkpoints.md). All are persisted: never rename a field, and add only fields
 //! that may be ignored. Times are Unix milliseconds.
 
 use std::{
@@ -403,7 +403,7 @@ impl<'de> Deserialize<'de> for Hex {
 mod tests {
     use super::*;
 
-    /// Persisted: docs/checkpoints.md describes these texts.
+    /// Persisted: docs/contributing/checkpoints.md describes these texts.
     #[test]
     fn golden_records() {
         let checkpoint = r#"{"connector":"c","epoch":7,"part":1,"at_ms":90,"clock_ahead_ms":0,"clock_behind_ms_max":600,"complete":[[10,20],[30,80]],"withdrawn":[[2,4]],"through_ms":80,"interrupted":true,"began_ms":10,"searched_until_ms":10,"records":5,"start_offsets":{"t":{"0":0}},"end_offsets":{"t":{"0":9}},"gap_count":1,"flagged":[{"from_ms":20,"to_ms":30,"cause":"not_subscribed"}],"unflagged":[{"from_ms":2,"to_ms":4,"cause":"symbol_refused"}],"last_records":[{"cursor":"c9","record":[7,5],"fingerprint":"000000000000000000000000000000ff","subscription":3,"index":5}],"has_positions":true}"#;

@@ -1,4 +1,4 @@
-//! The checkpoint topic, and the questions about a stream's history that it helps to answer (docs/checkpoints.md).
+//! The checkpoint topic, and the questions about a stream's history that it helps to answer (docs/contributing/checkpoints.md).
 //!
 //! `store` has a node's clients: one thread that writes (`writing`) and one that reads (`reading`) for all streams. `queries`
 //! combines the records with the headers in the stream's own topics, and `examination` does that for all streams of a verdict.

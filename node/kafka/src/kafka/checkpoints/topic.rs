@@ -102,7 +102,7 @@ pub(super) fn find_or_create(
 mod tests {
     use super::*;
 
-    /// Persisted: docs/checkpoints.md describes them.
+    /// Persisted: docs/contributing/checkpoints.md describes them.
     #[test]
     fn golden_names() {
         assert_eq!(topic_name(&ClusterId("3f-a b".to_owned())), "twinfeed-checkpoints-3f-a-b");
