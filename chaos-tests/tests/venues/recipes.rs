@@ -1,8 +1,8 @@
 //! Every recipe through the loss of each connection, an announced disconnect, and the loss of its owner.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
-use twinfeed_chaos::harness::wait_for;
+use twinfeed_chaos::harness::{sleep_for, wait_for};
 
 use crate::venues::fixture::{RECIPES, RETIRED_RECIPES, STEP_MAX, Venues};
 
@@ -34,16 +34,17 @@ fn every_recipe_stays_exact_through_cut_connections_announced_disconnects_and_a_
         }
         let before = venues.control(name, "announce");
         if before.announced {
+            // A venue counts the new connection a second before the node switches to it, and the stream is redundant until then.
+            let renewals = || {
+                venues.events(name, "subscription.").iter().filter(|it| it.contains("announced a disconnect")).count()
+            };
+            let renewed = wait_for("both renewals", STEP_MAX, || {
+                sleep_for(Duration::from_millis(500));
+                (renewals() >= 2).then_some(())
+            });
+            assert!(renewed.is_ok(), "{name} must renew before the server closes\n{}", venues.describe(name));
             venues.wait_redundant(name, &before.subscribed);
-            let renewed =
-                venues.events(name, "subscription.").into_iter().filter(|it| it.contains("announced a disconnect"));
-            assert_eq!(
-                renewed.count(),
-                2,
-                "{name} must renew before the server closes
-{}",
-                venues.describe(name)
-            );
+            assert_eq!(renewals(), 2, "{}", venues.describe(name));
         }
     });
     let mut owners: BTreeSet<&String> = names.iter().collect();
