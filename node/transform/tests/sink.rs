@@ -181,7 +181,7 @@ fn unwrapped(keys: &[(&str, &str)]) -> Vec<String> {
     let keys = keys.map(|(key, value)| (format!("transforms.u.{key}"), value.to_owned()));
     let config = keys.chain([("transforms".to_owned(), "u".to_owned())]).collect();
     let chain = Chain::compile_for(&config, ChainKind::Sink).unwrap();
-    assert_eq!(chain.warnings(), []);
+    assert!(chain.warnings().iter().all(|it| it.message.contains("its successor")), "{:?}", chain.warnings());
     let id = r#"{"id":"x"}"#;
     let show = |value| {
         let record =

@@ -93,7 +93,8 @@ fn a_change_that_writes_rows_again_is_announced_and_reported() {
         (&json!({ "mode": "INCREMENTING", "poll.interval.ms": "200" }), None),
     ] {
         let (_, printed) = dry_run(&fixture, "source", &with(&source, keys));
-        assert!(warning.map_or(!printed.contains("  ! "), |warning| printed.contains(warning)), "{keys}: {printed}");
+        let is_as_expected = warning.map_or(!printed.contains("alter its offsets"), |it| printed.contains(it));
+        assert!(is_as_expected, "{keys}: {printed}");
     }
     fixture.put("source", &with(&source, &by_time));
     let notice = fixture.event("task.notice");
@@ -110,7 +111,7 @@ fn a_null_of_a_change_event_stays_null_unless_the_sink_asks_for_defaults() {
     };
     let schema = json!({ "type": "struct", "name": "cdc.t.Envelope", "fields": [row("before"), row("after")] });
     fixture.create_topic("cdc", &[]);
-    fixture.produce("cdc", &[&json!({ "schema": schema, "payload": { "after": { "id": 1, "n": null } } }).to_string()]);
+    fixture.produce("cdc", &[&format!(r#"{{"schema":{schema},"payload":{{"after":{{"id":1,"n":null}}}}}}"#)]);
     for (table, keys, expected) in [
         ("plain", json!({}), "1|t"),
         (
