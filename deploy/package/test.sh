@@ -127,6 +127,19 @@ verifies() {
   say "  $(grep -o 'sent=.* reordered=0' <<<"$verdict")"
 }
 
+# The unit has no flag for short parts, so a first export stores their length in the dataset.
+keeps_a_dataset() {
+  local data=/var/lib/twinfeed-export parts
+  inside install -d -o twinfeed -g twinfeed "$data"
+  inside setpriv --reuid twinfeed --regid twinfeed --clear-groups twinfeed export market --bootstrap "$kafka" --into "$data" --every 10s
+  parts=$(find "$root$data" -name '*.parquet' | wc -l)
+  inside systemctl start twinfeed-export@market
+  within 90 inside bash -c "((\$(find $data -name '*.parquet' | wc -l) > $parts))"
+  inside systemctl stop twinfeed-export@market
+  prints '*trades complete, books complete*' inside twinfeed export --into "$data" --verify
+  inside rm -r "$data"
+}
+
 # Runs "Record a market" of docs/walkthroughs.md. The machine has no DuckDB, so the rows are counted in a second format.
 records_a_market() {
   inside systemd-run --collect --unit venue twinfeed feed market --listen 127.0.0.1:9002 --symbols 40
@@ -136,9 +149,10 @@ records_a_market() {
   prints '*market.parquet: complete, *' inside twinfeed export market --bootstrap "$kafka" -o /srv/market.parquet
   inside twinfeed export market --bootstrap "$kafka" -o /srv/market.jsonl
   prints 'live 40 snapshot 40' jq -rs 'group_by(.kind) | map("\(.[0].kind) \(unique_by(.symbol) | length)") | join(" ")' "$root/srv/market.jsonl"
+  keeps_a_dataset
   inside wsctl connector delete 'market-*' --yes
   inside systemctl stop venue
-  say "deb: recorded a market, and exported it as complete"
+  say "deb: recorded a market, and exported it as complete, into a file and into a dataset"
 }
 
 # life_cycle FORMAT PORT INSTALL...: installs revision 1, delivers a feed, and upgrades to revision 2 with the command INSTALL.
