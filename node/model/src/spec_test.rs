@@ -99,6 +99,7 @@ fn a_typo_of_a_known_key_is_an_error_and_a_foreign_key_is_not() {
     assert_eq!(errors(&[("websocket.header", "a:b")])[0].hint, "did you mean websocket.headers?");
     assert_eq!(errors(&[("twinfeed.nonsense", "1")])[0].key, "twinfeed.nonsense");
     assert_eq!(parsed(&[("confluent.license", "")]).1.len(), 1);
+    assert!(parsed(&[("websocket.ping.message", "")]).1[0].message.ends_with("mean twinfeed.websocket.ping.message?"));
 }
 
 #[test]

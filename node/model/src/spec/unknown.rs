@@ -67,13 +67,17 @@ impl ConfigReader<'_> {
                 self.error(key, unknown, format!("did you mean {similar}?"));
             }
             (None, None) if is_reserved => self.error(key, unknown, "docs/configuration.md lists the keys"),
-            _ => self.warn(key, "unknown key; it is stored but has no effect"),
+            _ => {
+                let own = find_key(class, &format!("{}{key}", keys::OWN_PREFIX));
+                let hint = own.map(|own| format!("; did you mean {}?", own.name)).unwrap_or_default();
+                self.warn(key, format!("unknown key; it is stored but has no effect{hint}"));
+            }
         }
     }
 
     /// Returns whether the connector could miss a setting if an unknown key, which resembles the key `similar`, is ignored.
     fn matters(&self, class: &ConnectorClass, key: &str, similar: &str) -> bool {
-        // Neither `topic` beside `topics`, nor `table.name` beside `table.name.format`, is a slip of the hand.
+        // Neither `topic` beside `topics`, nor `table.name` beside `table.name.format`, is a misspelling.
         let is_of_another_class = ALL_CLASSES.iter().any(|other| all_keys(other).any(|known| known.name == key));
         let is_left_over = (is_of_another_class || similar.starts_with(&format!("{key}."))) && self.is_given(similar);
         !is_left_over && !find_key(class, similar).is_some_and(|known| known.doc.starts_with("No effect"))

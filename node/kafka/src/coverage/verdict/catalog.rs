@@ -147,11 +147,12 @@ impl RecordedStream {
         from_ms: u64,
         checkpoints: impl IntoIterator<Item = &'a Checkpoint>,
     ) -> BTreeSet<String> {
-        let first = self.revisions.iter().rposition(|it| it.since_ms + LISTING_MS_MAX <= from_ms).unwrap_or(0);
+        let first =
+            self.revisions.iter().rposition(|it| it.since_ms.saturating_add(LISTING_MS_MAX) <= from_ms).unwrap_or(0);
         let mut topics: BTreeSet<String> = self.revisions[first..].iter().flat_map(|it| it.topics.clone()).collect();
         for checkpoint in checkpoints.into_iter().filter(|it| it.at_ms >= from_ms) {
             let start_ms = checkpoint.complete.iter().next().map(|first| first.start);
-            let begins_late = start_ms.is_some_and(|ms| from_ms < ms + LISTING_MS_MAX);
+            let begins_late = start_ms.is_some_and(|ms| from_ms < ms.saturating_add(LISTING_MS_MAX));
             let starts = checkpoint.start_offsets.keys().filter(|_| begins_late);
             topics.extend(starts.chain(checkpoint.end_offsets.keys()).cloned());
         }

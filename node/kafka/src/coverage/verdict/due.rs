@@ -37,7 +37,8 @@ impl Due {
         }
         for list in &subject.lists {
             let period = list.from_ms..list.through_ms;
-            let is_near = period.start < window.end.saturating_add(NEAR_MS) && window.start < period.end + NEAR_MS;
+            let is_near =
+                period.start < window.end.saturating_add(NEAR_MS) && window.start < period.end.saturating_add(NEAR_MS);
             for (group, listed) in list.definitions.iter().filter(|(name, _)| subject.has_definition(name)) {
                 due.known.add(period.clone());
                 if is_near {
@@ -67,8 +68,8 @@ impl Due {
         let siblings = || subject.streams.iter().filter(|it| it.group() == group);
         let created_ms = stream.latest.created_ms;
         // The connectors that a definition begins with are created within moments.
-        let is_later =
-            siblings().any(|it| it.latest.created_ms + 2_000 < created_ms && it.exists_in(&(created_ms..u64::MAX)));
+        let is_later = siblings()
+            .any(|it| it.latest.created_ms.saturating_add(2_000) < created_ms && it.exists_in(&(created_ms..u64::MAX)));
         let mut former = is_later.then_some(&[][..]);
         for (period, revision) in stream.stored() {
             let period = period.start..period.end.min(subject.listed_since_ms);

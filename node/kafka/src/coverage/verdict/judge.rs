@@ -45,7 +45,8 @@ pub fn judge(scope: &Scope, evidence: &[StreamEvidence], question: &Question) ->
     let checkpoints = evidence.iter().flat_map(|it| it.coverage.history.checkpoints.values());
     let near = checkpoints.filter(|it| {
         let start_ms = it.complete.iter().next().map_or(it.at_ms, |first| first.start);
-        start_ms <= question.window.start + NEAR_MS && question.window.start <= it.at_ms + NEAR_MS
+        start_ms <= question.window.start.saturating_add(NEAR_MS)
+            && question.window.start <= it.at_ms.saturating_add(NEAR_MS)
     });
     let ahead_ms = near.filter_map(|it| it.venue_ahead_ms).fold(question.ahead_ms, u64::max);
     let ahead_ms = if ahead_ms < AHEAD_MS_MIN || question.is_from_start { 0 } else { ahead_ms };
@@ -235,7 +236,7 @@ impl Judgement<'_> {
         }
         if self.question.is_from_start {
             let first = case.sources.iter().min_by_key(|source| source.proof.began_ms);
-            let first = first.filter(|it| it.subscribed.covers(it.proof.began_ms..it.proof.began_ms + 1));
+            let first = first.filter(|it| it.subscribed.covers(it.proof.began_ms..it.proof.began_ms.saturating_add(1)));
             // A symbol that was listed later is due from its listing, even if that has needed a new connector.
             let first = first.filter(|it| due.listings_ms().all(|listed_ms| listed_ms > it.proof.began_ms));
             counted.remove(0..first.map(|it| it.proof.began_ms).filter(|ms| *ms < self.window.end).unwrap_or(0));
@@ -264,7 +265,7 @@ impl Judgement<'_> {
             // A lost checkpoint must not pass for a late start.
             let is_first = period.start == source.proof.began_ms
                 || source.lacking.covers(period.start.saturating_sub(1)..period.start);
-            if is_first && period.start <= added_ms + LISTING_MS_MAX {
+            if is_first && period.start <= added_ms.saturating_add(LISTING_MS_MAX) {
                 counted.remove(added_ms..period.start);
             }
         }
@@ -275,7 +276,9 @@ impl Judgement<'_> {
             let silences = case.sources.iter().filter_map(|source| source.proof.last_silence());
             let refused: Intervals = refusals.map(|(gap, _)| gap.period()).chain(silences).collect();
             let last = refused.within(0..*delisted_ms).last().filter(|last| last.end == *delisted_ms);
-            last.filter(|last| last.start + NEAR_MS >= *delisted_ms).into_iter().for_each(|last| counted.remove(last));
+            last.filter(|last| last.start.saturating_add(NEAR_MS) >= *delisted_ms)
+                .into_iter()
+                .for_each(|last| counted.remove(last));
         }
     }
 
@@ -369,7 +372,8 @@ impl Judgement<'_> {
             // A market is stored a moment before its first connectors.
             let created_ms = case.sources.iter().map(|it| it.proof.evidence.stream.latest.created_ms).min();
             let first_ms = self.known.iter().next().map_or(0, |first| first.start);
-            let is_start = created_ms.is_some_and(|ms| period.end <= ms && ms <= first_ms + LISTING_MS_MAX);
+            let is_start =
+                created_ms.is_some_and(|ms| period.end <= ms && ms <= first_ms.saturating_add(LISTING_MS_MAX));
             let (lack, can_improve) = match (is_open && self.is_recent(&period), is_lacked) {
                 _ if is_start => (Lack::Unknown(UnknownReason::NotStarted), false),
                 (true, _) => (Lack::Unknown(UnknownReason::NotRecordedYet), true),

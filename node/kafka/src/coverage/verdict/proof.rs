@@ -145,7 +145,7 @@ impl<'a> Proof<'a> {
         proof.accounted.remove(now_ms..u64::MAX);
         // A revision whose description is lost may have had another topic.
         if let Some(first) = stream.revisions.first().filter(|first| first.since_ms > proof.began_ms) {
-            let undescribed = subject.listed_since_ms..first.since_ms + LISTING_MS_MAX;
+            let undescribed = subject.listed_since_ms..first.since_ms.saturating_add(LISTING_MS_MAX);
             [&mut proof.accounted, &mut proof.fillable].into_iter().for_each(|it| it.remove(undescribed.clone()));
         }
         proof
@@ -197,7 +197,7 @@ impl<'a> Proof<'a> {
         let last = self.evidence.coverage.history.checkpoints.values().next_back()?;
         let (through_ms, end_ms) = last.through_ms.zip(self.evidence.stream.end_ms)?;
         // Only the last checkpoint says that no data has ended the silence.
-        (written_ms(last) + LISTING_MS_MAX >= end_ms).then_some(through_ms..last.silent_until_ms?)
+        (written_ms(last).saturating_add(LISTING_MS_MAX) >= end_ms).then_some(through_ms..last.silent_until_ms?)
     }
 
     pub(super) fn may_have(&self, symbol: &str) -> bool {
@@ -222,7 +222,7 @@ impl<'a> Proof<'a> {
         let mut guessed = Intervals::default();
         for period in self.stored(symbol).iter() {
             let is_first = period.start == self.evidence.stream.latest.created_ms;
-            let from_ms = if is_first { 0 } else { period.start + LISTING_MS_MAX };
+            let from_ms = if is_first { 0 } else { period.start.saturating_add(LISTING_MS_MAX) };
             guessed.extend(self.guessed.within(from_ms..period.end));
         }
         subtract(&mut having, &lacking);

@@ -189,7 +189,8 @@ impl Scope {
         let has_symbol = |it: &RecordedStream| symbols.is_empty() || symbols.iter().any(|symbol| it.may_have(symbol));
         // A connector that is created for a listing accounts for the time since that listing.
         let lists = self.subjects.iter().flat_map(Subject::own_lists);
-        let last_lists = lists.filter(|it| it.from_ms < period.end && period.end <= it.from_ms + LISTING_MS_MAX);
+        let last_lists =
+            lists.filter(|it| it.from_ms < period.end && period.end <= it.from_ms.saturating_add(LISTING_MS_MAX));
         let added: Vec<&String> =
             last_lists.flat_map(|list| list.definitions.values()).flat_map(|it| &it.added).collect();
         let is_awaited = |it: &RecordedStream| {
