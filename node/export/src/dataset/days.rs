@@ -1,12 +1,18 @@
-//! Sums up a dataset's parts for each day, and says when retention is about to remove what they lack. Pure.
+//! Sums up a dataset's parts for each day. Pure.
 
-use std::{collections::BTreeMap, fmt, ops::Range, time::Duration};
+use std::{collections::BTreeMap, fmt, ops::Range};
 
 use super::parts::Parts;
-use crate::{
-    layout::{DAY_MS, Layout, date},
-    row::Time,
-};
+use crate::layout::{DAY_MS, Layout, date};
+
+/// The parts that an export can still write.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(super) enum Reach {
+    From(u64),
+    /// Kafka has not been asked, so retention may have removed any record.
+    #[default]
+    Unknown,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Day {
@@ -19,20 +25,21 @@ pub(super) struct Day {
     kinds: BTreeMap<String, (bool, bool)>,
     /// Kafka still has a part that the dataset lacks.
     can_catch_up: bool,
+    reach: Reach,
     problem: Option<String>,
 }
 
-/// Returns the days of a period. An export can still write the missing parts from `retained_ms` on, if that time is known.
-pub(super) fn days(layout: Layout, parts: &Parts, period: &Range<u64>, retained_ms: Option<u64>) -> Vec<Day> {
+/// Returns the days of a period.
+pub(super) fn days(layout: Layout, parts: &Parts, period: &Range<u64>, reach: Reach) -> Vec<Day> {
     let mut days: BTreeMap<u64, Day> = BTreeMap::new();
     for start_ms in layout.starts(period) {
         let day_ms = start_ms - start_ms % DAY_MS;
-        let day = days.entry(day_ms).or_insert_with(|| Day { start_ms: day_ms, ..Day::default() });
+        let day = days.entry(day_ms).or_insert_with(|| Day { start_ms: day_ms, reach, ..Day::default() });
         day.due += 1;
         let Some(part) = parts.get(&start_ms).filter(|part| part.damage.is_none()) else {
             let damage = parts.get(&start_ms).and_then(|part| part.damage).unwrap_or("is missing");
             day.problem.get_or_insert_with(|| format!("the part {} {damage}", layout.data_path(start_ms).display()));
-            day.can_catch_up |= retained_ms.is_none_or(|retained_ms| retained_ms <= start_ms);
+            day.can_catch_up |= !matches!(reach, Reach::From(from_ms) if start_ms < from_ms);
             continue;
         };
         (day.parts, day.rows) = (day.parts + 1, day.rows.saturating_add(part.rows));
@@ -55,6 +62,9 @@ impl fmt::Display for Day {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = |(is_complete, can_improve): (bool, bool)| match is_complete && self.parts == self.due {
             true => "complete",
+            false if (can_improve || self.can_catch_up) && self.reach == Reach::Unknown => {
+                "INCOMPLETE (an export may help if Kafka still has the records)"
+            }
             false if can_improve => "INCOMPLETE (waiting may help)",
             false if self.can_catch_up => "INCOMPLETE (another export may help)",
             false => "INCOMPLETE (waiting cannot help)",
@@ -65,24 +75,6 @@ impl fmt::Display for Day {
         write!(f, "{}: {}; {parts} of {due} parts, {rows} rows", date(self.start_ms), kinds.join(", "))?;
         self.problem.iter().try_for_each(|problem| write!(f, "; {problem}"))
     }
-}
-
-pub(super) fn length(ms: u64) -> String {
-    let unit_ms = if ms < 3_600_000 { 1_000 } else { 3_600_000 };
-    humantime::format_duration(Duration::from_millis(ms - ms % unit_ms)).to_string()
-}
-
-/// Returns a warning if the records from `lacking_ms` on will have used half of their time in Kafka by `next_ms`.
-pub(super) fn retention_warning(lacking_ms: u64, kept_ms: u64, next_ms: u64) -> Option<String> {
-    (next_ms.saturating_sub(lacking_ms) >= kept_ms / 2).then(|| {
-        format!(
-            "Kafka keeps its records for about {}, and the dataset is not finished from {} on. Those records can be removed from {} \
-             on; export more often, or raise the topic's retention",
-            length(kept_ms),
-            Time::ms(lacking_ms),
-            Time::ms(lacking_ms.saturating_add(kept_ms))
-        )
-    })
 }
 
 #[cfg(test)]
@@ -103,7 +95,9 @@ mod tests {
         let layout = Layout::parse("12h").unwrap();
         let parts = [(1, None), (2, None), (3, Some(false)), (4, Some(true)), (5, None), (7, None)];
         let parts = Parts::from_iter(parts.map(|(number, books)| (number * layout.every_ms, part(books))));
-        let days = days(layout, &parts, &(layout.every_ms..9 * layout.every_ms), Some(4 * DAY_MS));
+        let without_kafka = days(layout, &parts, &layout.period(2 * DAY_MS), Reach::Unknown)[0].to_string();
+        assert!(without_kafka.contains("books INCOMPLETE (an export may help if Kafka still has"), "{without_kafka}");
+        let days = days(layout, &parts, &(layout.every_ms..9 * layout.every_ms), Reach::From(4 * DAY_MS));
         assert_eq!(
             Vec::from_iter(days.iter().map(Day::to_string)),
             [

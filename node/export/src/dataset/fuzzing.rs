@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::{
-    days::days,
+    days::{Reach, days},
     parts::{Outlook, Part, Parts, loss},
 };
 use crate::{
@@ -19,5 +19,5 @@ pub fn day_of_part(every: &str, path: &str, manifest: &[u8]) -> Option<String> {
     let manifest: FormerManifest = serde_json::from_slice(manifest).ok()?;
     loss(&manifest, &manifest, &Outlook::default());
     let parts = Parts::from([(layout.floor(manifest.bounds_ms().start), Part::of(&manifest))]);
-    days(layout, &parts, &layout.period(start_ms), None).first().map(ToString::to_string)
+    days(layout, &parts, &layout.period(start_ms), Reach::Unknown).first().map(ToString::to_string)
 }

@@ -14,7 +14,8 @@ use twinfeed_kafka::verdict::{Question, RecordedStream, judge};
 use twinfeed_runtime::clock::wall_ms;
 
 use super::{
-    days::{self, Day},
+    days::Day,
+    horizon::{Horizon, Times},
     parts::{self, Outlook, Part, Parts},
     store::{Store, TABLES},
 };
@@ -28,7 +29,6 @@ use crate::{
     period::{Export, Exported},
     progress::{Progress, say},
     ranges::{Ranges, TIMELY_MS},
-    row::Time,
     start::{Start, topics_since},
     stream::{MARGIN_MS, Stream},
     tables,
@@ -52,15 +52,7 @@ pub(super) struct Market {
     checked: Offsets,
     /// A time, and the offsets from which all records were written after it.
     timely_ends: (u64, Offsets),
-    /// The finished parts that are asked for.
-    due: Range<u64>,
-    /// Further parts will be due.
-    is_running: bool,
-    /// Since when Kafka has all records, and for how long it keeps them.
-    retained_ms: u64,
-    kept_ms: Option<u64>,
-    /// The last round has written all that can be written.
-    is_up_to_date: bool,
+    horizon: Horizon,
     has_tables: bool,
     warnings: BTreeMap<PathBuf, String>,
 }
@@ -72,8 +64,6 @@ struct Round<'a> {
     evidence: Evidence,
     ends: Offsets,
     now_ms: u64,
-    /// When the recording began, unless the dataset has an earlier part.
-    began_ms: Option<u64>,
 }
 
 impl Market {
@@ -87,14 +77,10 @@ impl Market {
             is_verbose: !args.quiet,
             root: std::path::absolute(root)?,
             checked: store.checked(),
+            horizon: Horizon::new(store.files.layout),
             store,
             parts: Parts::new(),
             timely_ends: (0, Offsets::new()),
-            due: 0..0,
-            is_running: false,
-            retained_ms: 0,
-            kept_ms: None,
-            is_up_to_date: false,
             has_tables: true,
             warnings: BTreeMap::new(),
         })
@@ -106,12 +92,12 @@ impl Market {
 
     pub(super) fn update(&mut self, topics: &Topics, catalog: &mut CheckpointTopics) -> Result<()> {
         let result = self.round(topics, catalog);
-        self.is_up_to_date = result.is_ok();
+        self.horizon.is_up_to_date = result.is_ok();
         result
     }
 
     fn round(&mut self, topics: &Topics, catalog: &mut CheckpointTopics) -> Result<()> {
-        let (layout, now_ms, streams) = (self.layout(), wall_ms(), catalog.named(&self.args)?.streams);
+        let (now_ms, streams) = (wall_ms(), catalog.named(&self.args)?.streams);
         self.read_directory(&streams)?;
         let Some(created_ms) = streams.iter().map(|it| it.latest.created_ms).min() else { return Ok(()) };
         let ended_ms = streams.iter().map(|it| it.end_ms.unwrap_or(u64::MAX)).max().unwrap_or(0);
@@ -119,33 +105,18 @@ impl Market {
             topics_since(catalog, &Vec::from_iter(streams.into_iter().map(|it| Stream::new(it, &self.args))), 0);
         let mut firsts = topics.starts(|topic| names.contains(topic))?;
         let oldest_ms = topics.oldest_ms(&firsts, now_ms)?;
-        self.kept_ms = kept_ms(topics, &names, oldest_ms.map(|ms| now_ms.saturating_sub(ms)));
+        self.horizon.kept_ms = kept_ms(topics, &names, oldest_ms.map(|ms| now_ms.saturating_sub(ms)));
 
-        let available_ms = oldest_ms.unwrap_or(0).max(created_ms);
-        let stored = self
-            .parts
-            .keys()
-            .next()
-            .zip(self.parts.keys().next_back())
-            .map(|(first, last)| *first..layout.period(*last).end);
         let (from_ms, to_ms) = self.args.bounds_ms(now_ms)?;
-        let from_ms =
-            from_ms.map_or(available_ms.min(stored.as_ref().map_or(u64::MAX, |it| it.start)), |ms| ms.max(created_ms));
-        self.due = layout.floor(from_ms)..layout.ceil(to_ms.min(ended_ms)).min(layout.floor(now_ms));
-        self.is_running = to_ms.min(ended_ms) > self.due.end || to_ms.min(ended_ms) >= now_ms;
-        // The existing parts are kept up to date even if they are not asked for.
-        let stored = stored.unwrap_or(self.due.clone());
-        self.retained_ms = layout.floor(available_ms.min(stored.end));
-        let window = self.retained_ms.max(self.due.start.min(stored.start)).max(created_ms)
-            ..self.due.end.max(stored.end).min(now_ms);
-        self.parts.range_mut(..self.retained_ms).for_each(|(_, part)| part.expire());
+        let times = Times { from_ms, to_ms, recording: created_ms..ended_ms, oldest_ms, now_ms };
+        let window = self.horizon.advance(&self.parts, &times);
+        self.parts.range_mut(..self.horizon.retained_ms).for_each(|(_, part)| part.expire());
         if window.is_empty() {
             return Ok(());
         }
 
-        let began_ms = (stored.start >= layout.floor(created_ms)).then_some(created_ms);
-        let question =
-            Question { is_from_start: began_ms == Some(window.start), ..self.args.question(window.clone(), now_ms) };
+        let is_from_start = self.horizon.began_ms == Some(window.start);
+        let question = Question { is_from_start, ..self.args.question(window.clone(), now_ms) };
         let progress = Progress::begin("Checking the coverage", 0, self.args.quiet);
         let evidence =
             evidence::gather(&self.args, topics, catalog, window.start.saturating_sub(MARGIN_MS), &question)?;
@@ -156,7 +127,7 @@ impl Market {
         }
         let ends = topics.settled_ends(&firsts)?;
         drop(progress);
-        self.write_parts(&Round { topics, firsts, evidence, ends, now_ms: wall_ms(), began_ms }, question)
+        self.write_parts(&Round { topics, firsts, evidence, ends, now_ms: wall_ms() }, question)
     }
 
     fn read_directory(&mut self, streams: &[RecordedStream]) -> Result<()> {
@@ -180,9 +151,9 @@ impl Market {
         let (layout, window, Evidence { scope, of_streams, .. }) =
             (self.layout(), question.window.clone(), &round.evidence);
         let verdict = judge(scope, of_streams, &Question { now_ms: round.now_ms, ..question });
-        let is_new = self.parts.is_empty() && round.began_ms.is_some_and(|ms| round.now_ms < ms + START_MS_MAX);
+        let is_new = self.parts.is_empty() && self.horizon.began_ms.is_some_and(|ms| round.now_ms < ms + START_MS_MAX);
         if is_new && Outlook::of(&verdict, of_streams, &window).lacks_start {
-            self.due.end = self.due.start;
+            self.horizon.due.end = self.horizon.due.start;
             return Ok(());
         }
         let late = self.with_late_rows(round, &window)?;
@@ -194,12 +165,12 @@ impl Market {
                 Some(part) if late.contains(&start_ms) || part.is_stale(&outlook) => stale.push((start_ms, outlook)),
                 // The part was probably moved to an archive, where the next copy would replace it with fewer rows.
                 None if outlook.has_expired && Some(start_ms) < last_ms => {}
-                None if self.due.contains(&start_ms) => missing.push((start_ms, outlook)),
+                None if self.horizon.due.contains(&start_ms) => missing.push((start_ms, outlook)),
                 _ => {}
             }
         }
         let retained = of_streams.iter().map(|it| it.coverage.retained_ms);
-        self.retained_ms = retained.fold(self.retained_ms, u64::max);
+        self.horizon.retained_ms = retained.fold(self.horizon.retained_ms, u64::max);
         let (total, mut failures, mut has_written) = (stale.len() + missing.len(), Vec::new(), false);
         for (index, (start_ms, outlook)) in stale.iter().chain(&missing).enumerate() {
             if index == stale.len() && failures.is_empty() {
@@ -253,7 +224,7 @@ impl Market {
                 let is_wanted = || self.args.wants(&stream.symbol(message)) && stream.is_wanted(&row, &self.args);
                 late.extend(
                     (row.at_ms < period.end && is_wanted())
-                        .then(|| layout.floor(row.at_ms.max(round.began_ms.unwrap_or(0)))),
+                        .then(|| layout.floor(row.at_ms.max(self.horizon.began_ms.unwrap_or(0)))),
                 );
                 Ok(())
             })?;
@@ -265,7 +236,7 @@ impl Market {
     fn write_part(&mut self, round: &Round<'_>, start_ms: u64, outlook: &Outlook) -> Result<Option<String>> {
         let (Round { topics, firsts, ends, now_ms, .. }, args, period) =
             (round, &self.args, self.layout().period(start_ms));
-        let began_ms = round.began_ms.filter(|began_ms| period.contains(began_ms));
+        let began_ms = self.horizon.began_ms.filter(|began_ms| period.contains(began_ms));
         let period = began_ms.unwrap_or(period.start)..period.end;
         let Some(evidence) = round.evidence.within(&period, args) else { return Ok(None) };
         let (path, failure) = (self.store.files.data_path(start_ms), self.store.failure());
@@ -321,51 +292,22 @@ impl Market {
     }
 
     pub(super) fn days(&self) -> Vec<Day> {
-        days::days(
-            self.layout(),
-            &self.parts,
-            &self.due,
-            Some(if self.is_up_to_date { u64::MAX } else { self.retained_ms }),
-        )
-    }
-
-    /// Returns the start of the oldest part that Kafka still has, and that is missing, unfinished, or may be filled.
-    fn lacking_ms(&self) -> u64 {
-        let is_lacking = |start_ms: &u64| {
-            let intact = self.parts.get(start_ms).filter(|part| part.damage.is_none());
-            intact.map_or(!self.is_up_to_date, Part::can_improve)
-        };
-        let retained = self.layout().ceil(self.retained_ms).max(self.due.start)..self.due.end;
-        self.layout().starts(&retained).find(is_lacking).unwrap_or(self.due.end)
+        self.horizon.days(&self.parts)
     }
 
     pub(super) fn warnings(&self, now_ms: u64) -> Vec<String> {
-        let (lacking_ms, name) = (self.lacking_ms(), &self.args.names[0]);
-        // Nothing more is due of a period that has ended.
-        let is_open = lacking_ms < self.due.end || self.is_running;
-        let kept_ms = self.kept_ms.filter(|_| is_open);
-        let retention =
-            kept_ms.and_then(|kept_ms| days::retention_warning(lacking_ms, kept_ms, self.layout().ceil(now_ms)));
+        let retention = self.horizon.warning(&self.parts, now_ms).map(|it| format!("{}: {it}", self.args.names[0]));
         let of_files = self.warnings.iter().map(|(path, warning)| format!("{} {warning}", path.display()));
-        retention.map(|warning| format!("{name}: {warning}")).into_iter().chain(of_files).collect()
+        retention.into_iter().chain(of_files).collect()
     }
 
     /// Returns what a user should know after a single run.
     pub(super) fn notes(&self) -> Vec<String> {
-        let (name, tables) = (&self.args.names[0], self.store.files.directory.join(TABLES));
-        let again = |kept_ms: u64| {
-            let (kept, until) = (days::length(kept_ms), Time::ms(self.lacking_ms().saturating_add(kept_ms)));
-            format!("{name}: Kafka keeps its records for about {kept}, so export again well before {until}")
-        };
-        let notes = [
-            (self.due.is_empty() && self.is_running)
-                .then(|| format!("{name}: no part of {} is finished yet", self.layout())),
-            self.kept_ms.filter(|_| self.is_running).map(again),
-            (!self.has_tables).then(|| {
-                format!("{name}: {} has no trades and books; name the recipe with --tables", tables.display())
-            }),
-        ];
-        notes.into_iter().flatten().collect()
+        let path = self.store.files.directory.join(TABLES);
+        let tables = (!self.has_tables)
+            .then(|| format!("{} has no trades and books; name the recipe with --tables", path.display()));
+        let notes = self.horizon.notes(&self.parts).into_iter().chain(tables);
+        notes.map(|note| format!("{}: {note}", self.args.names[0])).collect()
     }
 }
 

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | one round for one market; which parts it writes | `market.rs`; `parts.rs` |
 //! | the files, and how a part is replaced | `store.rs` |
-//! | the line for each day, and the warning about retention; `--verify` | `days.rs`; `verification.rs` |
+//! | which parts are due, and the warning about retention | `horizon.rs` |
+//! | the line for each day; `--verify` | `days.rs`; `verification.rs` |
 
 mod days;
 pub(crate) mod fuzzing;
+mod horizon;
 mod market;
 mod parts;
 mod store;

@@ -14,7 +14,7 @@ use twinfeed_model::access::Pattern;
 use twinfeed_runtime::clock::wall_ms;
 
 use super::{
-    days::days,
+    days::{Reach, days},
     parts::{Part, Parts},
     print,
     store::{Files, Settings},
@@ -77,7 +77,7 @@ fn verify_market(args: &Args, root: &Path, name: &str) -> Result<bool> {
     lines.extend(
         others.iter().map(|path| format!("! {} is no part of the dataset, but readers get its rows", path.display())),
     );
-    let days = days(layout, &parts, &period, None);
+    let days = days(layout, &parts, &period, Reach::Unknown);
     lines.extend(days.is_empty().then(|| format!("! {name} has no parts")));
     lines.iter().cloned().chain(days.iter().map(|day| format!("{name} {day}"))).for_each(|line| print(&line));
     Ok(lines.is_empty() && days.iter().all(|day| day.is_complete()))
