@@ -23,6 +23,10 @@ use twinfeed_chaos::{
     verdict::{RunResult, Verdict},
 };
 
+/// The benchmarks run parts of the node in this process, so it has the node's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Run failover scenarios against a real broker. Exit code 0: all PASS; 1: at least one FAIL; 2: no FAIL, but an INVALID.
 #[derive(Debug, Parser)]
 #[command(args_conflicts_with_subcommands = true)]
