@@ -7,14 +7,17 @@
 #
 # `down` keeps the volumes, and the next `up` continues the recording. All containers share one loopback interface.
 
-x-program: &program
+x-container: &container
   image: ${TWINFEED_IMAGE:-twinfeed:local}
-  network_mode: service:network
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   healthcheck: {disable: true}
+
+x-program: &program
+  <<: *container
+  network_mode: service:network
 
 services:
   kafka:
@@ -42,11 +45,10 @@ services:
 
   # This container holds the network, so that every other container can restart by itself.
   network:
-    <<: *program
+    <<: *container
     build: {context: ../.., dockerfile: deploy/Dockerfile}
     entrypoint: [sleep, infinity]
     init: true
-    network_mode: bridge
     ports: ["127.0.0.1:${PORT:-8083}:8083"]
 
   test-market:

@@ -65,6 +65,14 @@ impl Engine {
         self.aimed(super::script(script))
     }
 
+    /// Returns the command of Compose, which is either a plugin of `docker` or a program of its own.
+    pub(super) fn compose(&self) -> Command {
+        let is_plugin = has("docker", &["compose", "version"]);
+        let mut command = Command::new(if is_plugin { "docker" } else { "docker-compose" });
+        command.args(is_plugin.then_some("compose"));
+        self.aimed(command)
+    }
+
     /// Runs `docker` and returns its output.
     pub(super) fn docker(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let output = self.aimed(Command::new("docker")).args(arguments).output()?;

@@ -1,7 +1,8 @@
 //! The drills of deploy/drill.sh in a real container engine: kill, pause and partition the owner, and kill a sink and its
-//! database. Silences are not checked.
+//! database. Silences are not checked. The same engine runs the recording of deploy/record/compose.yaml.
 
 mod engine;
+mod recording;
 
 use std::{
     path::Path,
@@ -84,11 +85,15 @@ fn main() -> ExitCode {
             let drills =
                 shared.get_or_init(|| Engine::ready().map(|engine| Drills { engine, output: OnceLock::new() }));
             let drills = drills.as_ref().map_err(|error| anyhow!("{error}"))?;
-            if name == "image" { drills.image() } else { drills.verdict(name) }
+            match name {
+                "image" => drills.image(),
+                "recording" => recording::test(&drills.engine),
+                _ => drills.verdict(name),
+            }
         };
         Tier::Full.trial(name, || None, test)
     };
-    libtest_mimic::run(&arguments, ["image"].into_iter().chain(QUICK).map(trial).collect()).exit_code()
+    libtest_mimic::run(&arguments, ["image", "recording"].into_iter().chain(QUICK).map(trial).collect()).exit_code()
 }
 
 /// Returns a command that runs a deploy/ script, isolated from anything else on the machine.

@@ -55,8 +55,7 @@ run_job() {
 step_restore() {
   remove_release
   kubectl create secret generic backup-key --from-literal "key=$(openssl rand -hex 32)"
-  jq -n '{apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: {name: "backups"},
-    spec: {accessModes: ["ReadWriteOnce"], resources: {requests: {storage: "1Gi"}}}}' | kubectl create -f -
+  create_claim backups
   install_release --set "kafka.bootstrap=$BOOTSTRAP,backupKeySecret=backup-key,backup.claimName=backups,backup.keep=1"
   start_traffic_with_gap
   run_job backup first

@@ -9,7 +9,7 @@
 #   --rollouts N         number of rollouts (5)
 #   --rate N             messages per second on each of the feed's two paths (2000)
 #
-# The steps, all by default: lint values install test rollouts delete-owner scale lost-volume single scale-to-zero lost-majority restore upgrade
+# The steps, all by default: lint values install test dataset rollouts delete-owner scale lost-volume single scale-to-zero lost-majority restore upgrade
 # docs/contributing/packaging-tests.md explains them. Exit code 0: every step passed; 1: a step failed; 2: the test could not run.
 # Requires root, Debian 12, cgroup v1 and micromamba. Other tools are downloaded to ~/.cache/twinfeed.
 set -euo pipefail
@@ -17,7 +17,7 @@ export LC_ALL=C TZ=UTC
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 ROOT=$(cd "$HERE/../../.." && pwd)
-ALL_STEPS=(lint values install test rollouts delete-owner scale lost-volume single scale-to-zero lost-majority restore upgrade)
+ALL_STEPS=(lint values install test dataset rollouts delete-owner scale lost-volume single scale-to-zero lost-majority restore upgrade)
 BINARIES='' OLD_BINARIES='' LOGS='' ROLLOUTS=5 RATE=2000 STEPS=()
 TEMPORARY_LOGS='' SANDBOX=''
 

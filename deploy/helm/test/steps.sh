@@ -33,6 +33,23 @@ step_test() {
   helm test twinfeed --logs --timeout "$TIMEOUT"
 }
 
+create_claim() {
+  jq -n --arg name "$1" '{apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: {name: $name},
+    spec: {accessModes: ["ReadWriteOnce"], resources: {requests: {storage: "1Gi"}}}}' | kubectl create -f -
+}
+
+has_dataset() { kubectl exec deployment/twinfeed-export -- twinfeed export "$CONNECTOR" --into /var/lib/twinfeed/dataset --verify; }
+
+step_dataset() {
+  under_load
+  create_claim dataset
+  upgrade_release --set export.claimName=dataset --set-json 'export.args=["--every", "10s"]' --wait
+  wait_until 120 has_dataset || problem "the export has written no complete part"
+  kubectl logs deployment/twinfeed-export
+  upgrade_release --set export.claimName=
+  kubectl delete pvc/dataset --timeout "$TIMEOUT"
+}
+
 step_rollouts() {
   local number began before
   under_load
