@@ -225,8 +225,7 @@ impl Judge<'_> {
             return Verdict::failed(REMOVED);
         }
         let (numbers, hole) = self.numbers(part, answer, &comparison);
-        let doubt =
-            answer.doubt.as_ref().filter(|_| is_open.contains(&true)).map(|doubt| format!("the archive {doubt}"));
+        let doubt = answer.doubt_about(is_open).map(|doubt| format!("the archive {doubt}"));
         let outermost = expectation.outermost(part, job.bounds);
         let is_lacking = |record: &Anchor| answer.items.iter().all(|item| item.fingerprint != record.fingerprint.0);
         let [begins_late, ends_early] = [0, 1].map(|side| is_open[side] && outermost[side].is_some_and(is_lacking));

@@ -44,6 +44,8 @@ pub(super) struct Answer {
     pub(super) bytes: usize,
     /// Why it may be cut short. The text completes "the archive …".
     pub(super) doubt: Option<String>,
+    /// The doubt concerns only the parts that follow the last item.
+    pub(super) is_only_end_in_doubt: bool,
     pub(super) absent_pointer: Option<String>,
     pub(super) excerpt: String,
 }
@@ -67,6 +69,13 @@ pub(super) struct WindowFetch {
     /// The fingerprints of the records before the gap and after it, and whether this series has had one of them.
     ends: [(HashSet<u128>, bool); 2],
     series_bytes: usize,
+}
+
+impl Answer {
+    /// Returns a doubt about a side of the gap that no record of the topic confirms.
+    pub(super) fn doubt_about(&self, is_open: [bool; 2]) -> Option<&String> {
+        self.doubt.as_ref().filter(|_| is_open[1] || is_open[0] && !self.is_only_end_in_doubt)
+    }
 }
 
 impl WindowFetch {
@@ -147,6 +156,7 @@ impl WindowFetch {
                 self.passes += 1;
                 if self.passes >= PASSES_MAX {
                     // A part that reaches the present keeps growing. The parts before it may be all that the gap needs.
+                    self.answer.is_only_end_in_doubt = self.answer.doubt.is_none();
                     self.answer.doubt = Some("gave different answers to the same request".to_owned());
                     self.parts.clear();
                     self.begin_part();
@@ -381,5 +391,7 @@ mod tests {
         assert!(fetch.next(&rules, &limits).is_none());
         assert_eq!(fetch.answer.items.len(), 1);
         assert_eq!(fetch.answer.doubt.as_deref(), Some("gave different answers to the same request"));
+        // A gap at a stream's start has no record before it, and must not wait until the last part has stopped growing.
+        assert_eq!([[true, false], [false, true]].map(|it| fetch.answer.doubt_about(it).is_some()), [false, true]);
     }
 }
