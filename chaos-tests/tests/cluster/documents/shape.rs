@@ -17,9 +17,9 @@ fn shape(line: &str) -> String {
 fn word(word: &str) -> String {
     let bare = word.trim_matches(|letter: char| !letter.is_ascii_alphanumeric());
     let is_hex = |letter: char| letter.is_ascii_hexdigit() || letter == '-';
-    if bare.len() >= 8 && bare.chars().all(is_hex) && bare.contains(|letter: char| letter.is_ascii_digit()) {
-        return FIGURE.to_owned();
-    }
+    let is_id = bare.len() >= 8 && bare.chars().all(is_hex) && bare.contains(|letter: char| letter.is_ascii_digit());
+    // The punctuation stays, as it does around a short number. A restore makes the epochs as long as an id.
+    let word = if is_id { word.replacen(bare, FIGURE, 1) } else { word.to_owned() };
     let mut text = String::new();
     for letter in word.chars() {
         match letter.is_ascii_digit() {
@@ -55,4 +55,5 @@ fn figures_may_differ_and_words_may_not() {
     assert_eq!(first_missing(&shown(&["2025-01-01T00:00:00.000Z gap …"]), printed), None);
     assert_eq!(first_missing(&shown(&["trades FAILED 3 ms"]), printed), Some("trades FAILED 3 ms"));
     assert_eq!(first_missing(&shown(&["id 0123456789", "NAME …"]), printed), Some("NAME …"), "another order");
+    assert_eq!(first_missing(&shown(&["(epoch 11 -> 13)"]), "(epoch 1799182839577 -> 1799182839579)"), None);
 }
