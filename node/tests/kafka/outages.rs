@@ -77,7 +77,12 @@ fn a_backlog_drains_at_the_rate_of_the_quota_and_the_status_names_it() {
     let feed_rate = MESSAGES_PER_SECOND as f64;
     for (name, factor) in QUOTAS {
         set_quota(&broker, name, factor * feed_rate * RECORD_BYTES);
-        nodes.connect(name, name, &[("producer.override.client.id", name)]);
+        // Without pings, a stream is at risk until the feed sends something.
+        nodes.connect(
+            name,
+            name,
+            &[("producer.override.client.id", name), ("twinfeed.websocket.ping.interval.ms", "10000")],
+        );
     }
     let sent = while_sending(&nodes.feed, MESSAGES_PER_SECOND, |sent| {
         QUOTAS.iter().for_each(|(name, _)| drop(nodes.cluster.wait_redundant(name).unwrap()));
