@@ -104,7 +104,12 @@ fn the_topic_equals_the_logs_after_an_outage_of_a_minute_and_a_kill_during_the_f
     // The gap begins at the last answered ping, and the request needs the cursor of an earlier log.
     let mined_s = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
     let through_s = || reader.cluster.total("twinfeed_complete_through_timestamp_seconds").unwrap();
-    wait_for("a ping after the first logs", STEP_MAX, || (through_s() > mined_s).then_some(())).unwrap();
+    let pinged = wait_for("a ping after the first logs", STEP_MAX, || {
+        // With the recipe's idle timeout, a silence is not complete.
+        chain.mine(1);
+        (through_s() > mined_s).then_some(())
+    });
+    pinged.unwrap();
     chain.mine(5);
 
     drop(gateway);
