@@ -64,6 +64,8 @@ impl AlertFixture {
         let options = |rate, more: &[&str]| FeedOptions {
             rate: Some(rate),
             size_bytes: SIZE_BYTES,
+            // If a pause followed a repeat, the single connection could be stuck, and its time would stay unknown.
+            repeats: 0.0,
             more: more.iter().map(|&word| word.to_owned()).collect(),
             ..FeedOptions::default()
         };
