@@ -1,6 +1,6 @@
 //! Converts the times of an owner's ledger, which are on the writer's monotonic clock, to Unix milliseconds.
 
-use std::cell::Cell;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::io::Now;
 
@@ -15,8 +15,9 @@ pub(crate) struct LedgerClock {
     /// The end of the last gap, so that rounding leaves no hole before the gap that continues it.
     gap_end: Option<(u64, u64)>,
     /// The Unix time at which the monotonic clock began. If it varied, a header and a checkpoint could give one time of the
-    /// ledger differently, and leave a millisecond between them that neither covers.
-    origin_ms: Cell<Option<u64>>,
+    /// ledger differently, and leave a millisecond between them that neither covers. It is atomic because the released
+    /// `Writer` is `Sync`.
+    origin_ms: AtomicU64,
 }
 
 impl LedgerClock {
@@ -37,9 +38,10 @@ impl LedgerClock {
 
     fn origin_ms(&self, now: Now) -> u64 {
         let read_ms = now.wall_ms().wrapping_sub(now.ms());
-        let origin_ms = self.origin_ms.get().filter(|known_ms| known_ms.abs_diff(read_ms) <= JITTER_MS_MAX);
-        self.origin_ms.set(origin_ms.or(Some(read_ms)));
-        origin_ms.unwrap_or(read_ms)
+        let known_ms = self.origin_ms.load(Ordering::Relaxed);
+        let origin_ms = if known_ms.abs_diff(read_ms) <= JITTER_MS_MAX { known_ms } else { read_ms };
+        self.origin_ms.store(origin_ms, Ordering::Relaxed);
+        origin_ms
     }
 
     /// Converts the bounds of a gap.
