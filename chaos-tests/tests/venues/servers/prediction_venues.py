@@ -21,7 +21,9 @@ class Kalshi(PathVenue):
     key_id = "a952bcbe-ec3b-4b5b-b8f9-11dae589608c"
     private_key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     # Kalshi hands out keys in the format of PKCS #1.
-    pem = private_key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.TraditionalOpenSSL, serialization.NoEncryption())
+    pem = private_key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.TraditionalOpenSSL, serialization.NoEncryption()
+    )
     secrets = {"TWINFEED_SECRET_KALSHI_KEY_ID": key_id, "TWINFEED_SECRET_KALSHI_PRIVATE_KEY": pem.decode()}
     probe = {"path": paths[0], "messages": [compact({"id": 1, "cmd": "subscribe", "params": {"channels": ["trade"]}})]}
     needs_login = True
