@@ -107,11 +107,11 @@ async fn an_oversize_name_enters_neither_the_log_nor_an_event() {
 #[tokio::test]
 async fn many_or_long_errors_give_the_first_ones_and_a_count() {
     let node = Node::start().await;
-    let many = creation("c", keys("websocket.k", 160));
+    let many = creation("c", keys("twinfeed.k", 160));
     let answer = node.connectors().create_connector(many.clone()).await;
     let text = answer.as_ref().unwrap_err().message().to_owned();
     let shown = refused(answer, Code::InvalidArgument, "INVALID").bad_request().unwrap().field_violations.clone();
-    assert!(shown.len() > 10 && shown[0].field == "config.websocket.k0", "{shown:?}");
+    assert!(shown.len() > 10 && shown[0].field == "config.twinfeed.k0", "{shown:?}");
     assert!(text.ends_with(&format!("; {} more of its 160 errors are not shown", 160 - shown.len())), "{text}");
 
     let body = json!({"name": "c", "config": many.config}).to_string();
