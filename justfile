@@ -80,7 +80,7 @@ soak *ARGS:
     cargo build --release --workspace --bins
     target/release/chaos soak {{ARGS}}
 
-# Re-records Kafka Connect's results for the cases in node/transform/tests/connect; needs Maven, and JDK 21 or later in JAVA_HOME or first in PATH
+# Re-records Kafka Connect's results for the cases in node/transform/tests/connect; needs Maven, and JDK 25 or later in JAVA_HOME or first in PATH
 record-connect:
     mvn -q -B -f chaos-tests/connect/pom.xml dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$PWD/target/connect"
     "${JAVA_HOME:+$JAVA_HOME/bin/}java" -Duser.timezone=UTC -Duser.language=en -Duser.country=US -cp 'target/connect/*' chaos-tests/connect/Record.java node/transform/tests/connect/*.json

@@ -3,6 +3,7 @@
 
 use std::{
     fs::{self, File},
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     path::{Path, PathBuf},
     process::Command,
 };
@@ -30,6 +31,23 @@ pub fn filled(name: &str, fill: impl FnOnce(&Path) -> Result<()>) -> Result<Path
         fs::rename(partial.keep(), &wanted).with_context(|| format!("cannot rename to {}", wanted.display()))?;
     }
     Ok(wanted)
+}
+
+/// Returns a directory for `PYTHONPATH` with the packages of `requirements`, the text of a requirements file. Each list
+/// and each interpreter has its own directory, because compiled modules work with one version of Python only.
+///
+/// # Errors
+/// If Python cannot be run, or a package cannot be installed.
+#[doc(hidden)]
+pub fn python_packages(requirements: &str) -> Result<PathBuf> {
+    let version = Command::new("python3").arg("--version").output().context("cannot run python3")?.stdout;
+    let key = BuildHasherDefault::<DefaultHasher>::default().hash_one((version, requirements));
+    filled(&format!("python-{key:016x}"), |directory| {
+        let file = directory.join("requirements.txt");
+        fs::write(&file, requirements)?;
+        let mut pip = Command::new("python3");
+        run(pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory).arg("--requirement").arg(file))
+    })
 }
 
 /// Runs a download command. On failure, the error quotes the command's own message.

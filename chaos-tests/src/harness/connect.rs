@@ -94,10 +94,9 @@ fn compile_stub(jars: &Path, classes: &Path) -> Result<()> {
     fs::create_dir_all(&services)?;
     fs::write(services.join("org.apache.kafka.connect.source.SourceConnector"), CONNECTOR)?;
     let mut javac = Command::new("javac");
-    // Target the Java release that Kafka targets, since `java` may be older than `javac`.
-    javac.args(["--release", "17", "-proc:none", "-cp"]).arg(jars).arg("-d").arg(classes);
+    javac.args(["--release", "25", "-proc:none", "-cp"]).arg(jars).arg("-d").arg(classes);
     javac.args(["Connector", "Task"].map(|class| format!("{SOURCES}/stand-in/WebSocketSource{class}.java")));
-    let output = javac.output().context("cannot run javac (Debian: default-jdk-headless)")?;
+    let output = javac.output().context("cannot run javac of JDK 25 or later")?;
     ensure!(output.status.success(), "javac: {}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }

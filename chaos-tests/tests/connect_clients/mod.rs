@@ -5,7 +5,7 @@
 
 use std::{
     net::{IpAddr, Ipv4Addr},
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
     time::Duration,
 };
@@ -32,38 +32,32 @@ struct Kind {
 
 #[derive(Debug, Clone, Copy)]
 struct Libraries {
-    /// Name of the cache directory. Change it whenever the list of libraries changes.
-    name: &'static str,
     variable: &'static str,
-    below: &'static str,
-    fetch: fn(&Path) -> Result<()>,
+    /// Installs the libraries, and returns the value of `variable`.
+    install: fn() -> Result<PathBuf>,
 }
 
 const SHELL: Kind = Kind { programs: &["curl", "jq"], libraries: None };
 const PYTHON: Kind = Kind {
     programs: &["python3", "pip3"],
     libraries: Some(Libraries {
-        name: "connect-clients-python-2",
         variable: "PYTHONPATH",
-        below: "",
-        fetch: |directory| {
-            let mut pip = Command::new("python3");
-            pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory);
-            cache::run(pip.args(["--requirement", &format!("{CLIENTS}/requirements.txt")]))
-        },
+        install: || cache::python_packages(include_str!("clients/requirements.txt")),
     }),
 };
 const NODE: Kind = Kind {
     programs: &["node", "npm"],
     libraries: Some(Libraries {
-        name: "connect-clients-node-1",
         variable: "NODE_PATH",
-        below: "node_modules",
-        fetch: |directory| {
-            for file in ["package.json", "package-lock.json"] {
-                std::fs::copy(Path::new(CLIENTS).join(file), directory.join(file))?;
-            }
-            cache::run(Command::new("npm").args(["ci", "--ignore-scripts"]).current_dir(directory))
+        install: || {
+            // Change the name whenever package.json changes.
+            let directory = cache::filled("connect-clients-node-1", |directory| {
+                for file in ["package.json", "package-lock.json"] {
+                    std::fs::copy(Path::new(CLIENTS).join(file), directory.join(file))?;
+                }
+                cache::run(Command::new("npm").args(["ci", "--ignore-scripts"]).current_dir(directory))
+            })?;
+            Ok(directory.join("node_modules"))
         },
     }),
 };
@@ -82,9 +76,8 @@ impl Kind {
     fn command(self, client: &str) -> Result<Command> {
         let file = Path::new(CLIENTS).join(client);
         let Some(libraries) = self.libraries else { return Ok(Command::new(file)) };
-        let directory = cache::filled(libraries.name, libraries.fetch)?;
         let mut command = Command::new(self.programs[0]);
-        command.arg(file).env(libraries.variable, directory.join(libraries.below));
+        command.arg(file).env(libraries.variable, (libraries.install)()?);
         Ok(command)
     }
 }

@@ -13,7 +13,7 @@ use twinfeed_chaos::{
 use super::readers::{expect_code, installed, python, run, time};
 
 const VENUES: [&str; 3] = ["binance", "coinbase", "kraken"];
-const BACKTESTERS: [&str; 2] = ["hftbacktest==2.4.4", "nautilus_trader==1.221.0"];
+const BACKTESTERS: [&str; 2] = ["hftbacktest==2.4.4", "nautilus_trader==1.231.0"];
 
 fn captures(command: &str, venue: &str) -> Command {
     let mut python = python("captures.py");

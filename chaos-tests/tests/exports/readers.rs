@@ -19,11 +19,7 @@ pub(crate) fn packages() -> PathBuf {
 }
 
 pub(super) fn installed(packages: &[&str]) -> PathBuf {
-    let directory = cache::filled(&packages.join("+"), |directory| {
-        let mut pip = Command::new("python3");
-        cache::run(pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory).args(packages))
-    });
-    directory.unwrap()
+    cache::python_packages(&packages.join("\n")).unwrap()
 }
 
 pub(super) fn python(script: &str) -> Command {

@@ -65,12 +65,7 @@ pub(crate) struct Venues {
 
 impl Venues {
     pub(crate) fn start() -> (TestCluster, Self) {
-        // Change the name whenever requirements.txt changes.
-        let libraries = cache::filled("venues-python-1", |directory| {
-            let mut pip = Command::new("python3");
-            pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory);
-            cache::run(pip.args(["--requirement", &format!("{SERVERS}/requirements.txt")]))
-        });
+        let libraries = cache::python_packages(include_str!("servers/requirements.txt"));
         let directory = tempfile::tempdir().unwrap();
         let mut python = Command::new("python3");
         python.args(["-B", &format!("{SERVERS}/main.py")]).env("PYTHONPATH", libraries.unwrap());

@@ -34,7 +34,7 @@ use crate::{
 const RATE: u64 = 20_000;
 const SAMPLE_TIME: Duration = Duration::from_secs(3);
 const START_MAX: Duration = Duration::from_secs(180);
-const PACKAGES: [&str; 2] = ["cryptofeed==2.4.1", "aiokafka[zstd]==0.15.0"];
+const PACKAGES: [&str; 2] = ["cryptofeed==3.0.1", "aiokafka[zstd]==0.15.0"];
 /// The time in which cryptofeed has an update of nearly every symbol, fetches its book, and catches up.
 const CRYPTOFEED_START: Duration = Duration::from_secs(40);
 /// A pause before the samples, because new subscriptions cost more than later.
@@ -169,12 +169,11 @@ impl Job<'_> {
     }
 
     fn run_cryptofeed(&self, mode: &str) -> Result<Usage> {
-        let packages = cache::filled(&PACKAGES.join("+"), |directory| {
-            let mut pip = Command::new("python3");
-            cache::run(pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory).args(PACKAGES))
-        })?;
+        let packages = cache::python_packages(&PACKAGES.join("\n"))?;
         let mut python = Command::new("python3");
         python.current_dir(self.directory()?).env("PYTHONPATH", packages).env("SSL_CERT_FILE", &self.ca_file);
+        // It would keep the symbols of the test venue in the user's cache, as those of Binance.
+        python.env("XDG_CACHE_HOME", self.directory()?);
         python.args(["-c", include_str!("record.py")]);
         python.args([self.venue.websocket, self.venue.http].map(|address| address.to_string()));
         let process = Process::start("cryptofeed", self.directory()?, python.args([self.bootstrap, self.topic, mode]))?;

@@ -36,13 +36,7 @@ fn parts(token: &str) -> BTreeSet<String> {
 #[test]
 #[ignore = "runs in `./dev test full`"]
 fn tokens_equal_those_of_the_signer_of_aws() {
-    // Change the name whenever requirements.txt changes.
-    let libraries = cache::filled("aws-signer-python-1", |directory| {
-        let mut pip = Command::new("python3");
-        pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory);
-        cache::run(pip.args(["--requirement", &format!("{HERE}/requirements.txt")]))
-    });
-    let libraries = libraries.expect("the signer is installed");
+    let libraries = cache::python_packages(include_str!("requirements.txt")).expect("the signer is installed");
     let every_character: String = ('!'..='~').chain([' ', 'é', 'x']).collect();
     for (region, secret, session_token) in [
         ("us-east-1", "made/up+secret", None),

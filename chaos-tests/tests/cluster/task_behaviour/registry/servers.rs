@@ -11,14 +11,15 @@ use twinfeed_chaos::{
         http::{self, Request},
         wait_for,
     },
+    maven,
     port::Port,
 };
 
 use super::super::environment::TIMEOUT;
 
 pub(super) const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/task_behaviour/registry");
-const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/registry");
-const API: &str = "/apis/ccompat/v6";
+const VERSION: &str = "3.3.3";
+const API: &str = "/apis/ccompat/v7";
 
 pub(super) struct Registry {
     port: Port,
@@ -32,13 +33,8 @@ impl Registry {
     }
 
     pub(super) fn start(&mut self, logs: &Path) {
-        let built = cache::filled("apicurio-2.3.1", |directory| {
-            for file in fs::read_dir(PROJECT)? {
-                let file = file?;
-                fs::copy(file.path(), directory.join(file.file_name()))?;
-            }
-            cache::run(Command::new("mvn").args(["-q", "-B", "-s", "settings.xml", "package"]).current_dir(directory))
-        });
+        let artifact = format!("-Dartifact=io.apicurio:apicurio-registry-app:{VERSION}:tar.gz:all");
+        let unpacked = maven::fetched(&format!("apicurio-{VERSION}"), &["dependency:unpack", &artifact]);
         // It logs to standard output, which is an unread pipe.
         let mut java = Command::new("sh");
         java.args([
@@ -46,8 +42,9 @@ impl Registry {
             r#"exec java -Xmx512m -XX:TieredStopAtLevel=1 -Dquarkus.http.host=127.0.0.1 "$@" >&2"#,
             "java",
         ]);
+        java.args(["-Dquarkus.management.host=127.0.0.1", "-Dquarkus.management.port=0"]);
         java.arg(format!("-Dquarkus.http.port={}", self.port.number())).arg("-jar");
-        java.arg(built.unwrap().join("target/registry-0-runner.jar"));
+        java.arg(unpacked.unwrap().join("quarkus-run.jar"));
         self.process = Some(Process::start("registry", logs, &mut java).unwrap());
         let subjects = || http::send(&self.address(), &Request::get(&format!("{API}/subjects"))).ok();
         // The port opens before the server has initialised itself.
@@ -84,11 +81,7 @@ impl Registry {
 
 /// Runs a script with Confluent's client installed, and returns the JSON that it prints.
 pub(super) fn run_python(script: &str, arguments: &[&str]) -> Value {
-    let libraries = cache::filled("confluent-python-2.16.2", |directory| {
-        let mut pip = Command::new("python3");
-        pip.args(["-m", "pip", "install", "--quiet", "--target"]).arg(directory);
-        cache::run(pip.args(["--requirement", &format!("{HERE}/requirements.txt")]))
-    });
+    let libraries = cache::python_packages(include_str!("requirements.txt"));
     let mut python = Command::new("python3");
     python.env("PYTHONPATH", libraries.unwrap()).arg(format!("{HERE}/{script}"));
     let output = python.args(arguments).output().unwrap();
