@@ -4,7 +4,7 @@
 #   docker build -f deploy/Dockerfile -t twinfeed:local --target prebuilt DIR
 # By default it runs a single-node cluster. Configure it with TWINFEED_... variables or a mounted file.
 ARG DEBIAN=debian:bookworm-slim
-ARG RUST=rust:1.95-bookworm
+ARG RUST=rust:1.100-bookworm
 
 # Only the bundle is copied from this stage: the package would bring OpenSSL's programs and libraries.
 FROM ${DEBIAN} AS certificates

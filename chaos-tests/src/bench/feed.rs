@@ -88,7 +88,6 @@ fn upgrade(connection: &TcpStream) -> Option<usize> {
     connection.set_read_timeout(Some(WRITE_MAX)).ok()?;
     connection.set_write_timeout(Some(WRITE_MAX)).ok()?;
     let mut number = None;
-    #[expect(clippy::result_large_err, reason = "tungstenite prescribes the signature")]
     let read_path = |request: &Request, response: Response| {
         number = request.uri().path().trim_start_matches('/').parse().ok();
         Ok(response)

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
 
 use crate::{
     fixture::Fixture,

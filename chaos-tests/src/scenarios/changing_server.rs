@@ -4,7 +4,7 @@
 use std::{env, fs, path::PathBuf, process, time::Duration};
 
 use anyhow::Result;
-use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
+use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use crate::{
     fixture::{Fixture, FixtureOptions},
@@ -78,7 +78,7 @@ impl Scenario for ChangingServer {
 
     fn fault(&self, fixture: &mut Fixture, random: &mut StdRng) -> Result<()> {
         let line = if random.random() { "a" } else { "b" };
-        let changes: Vec<Change> = CHANGES.choose_multiple(random, 2).copied().collect();
+        let changes: Vec<Change> = CHANGES.sample(random, 2).copied().collect();
         let ended = fixture.feed.ended_connections()?;
         fixture.fault(&format!("{changes:?} on path {line}"));
         for change in &changes {

@@ -5,7 +5,7 @@
 use std::{process::Command, time::Duration};
 
 use anyhow::{Context as _, Result};
-use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
+use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use crate::{
     fixture::Fixture,

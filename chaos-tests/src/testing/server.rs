@@ -85,7 +85,6 @@ async fn serve(stream: TcpStream, script: &Mutex<impl Script>) {
     // A socket that is already closed fails in the handshake.
     let _ = stream.set_nodelay(true);
     let mut accepted = None;
-    #[expect(clippy::result_large_err, reason = "the type of tungstenite's callback")]
     let admit = |request: &Request, response: Response| {
         let connection = Connection::new(request.uri().to_string());
         let refusal = |status| Response::builder().status(status).body(None).expect("an HTTP status");

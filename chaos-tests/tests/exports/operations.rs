@@ -96,7 +96,7 @@ fn a_whole_market_under_random_schedules_has_only_true_verdicts() {
         let mut random = StdRng::seed_from_u64(seed);
         let events: Vec<Event> = EVENTS.iter().filter(|event| event.1 || !is_ordinary).map(|event| event.0).collect();
         // A schedule has no event twice, and so a wider mix.
-        let events = Vec::from_iter(events.choose_multiple(&mut random, if is_ordinary { 8 } else { 10 }).copied());
+        let events = Vec::from_iter(events.sample(&mut random, if is_ordinary { 8 } else { 10 }).copied());
         let mut run = Run::start(venue, random, is_ordinary, &events);
         let mut watcher = Watcher::start(&run, seed);
         events.into_iter().for_each(|event| run.happen(event));

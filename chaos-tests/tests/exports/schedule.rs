@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::FileExt as _, time::Duration};
 
-use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
+use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use twinfeed_chaos::{

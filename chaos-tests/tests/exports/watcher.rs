@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use rdkafka::Message as _;
 use serde_json::Value;
 use twinfeed_chaos::harness::{Process, binary, sleep_for};

@@ -2,7 +2,7 @@
 
 use std::{fs, ops::Range, path::Path, time::Duration};
 
-use rand::{Rng as _, seq::IndexedRandom as _};
+use rand::{RngExt as _, seq::IndexedRandom as _};
 use rdkafka::Message as _;
 use serde_json::json;
 use twinfeed_chaos::{harness::sleep_for, testing::unique};

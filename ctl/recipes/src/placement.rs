@@ -75,7 +75,7 @@ pub fn looks_truncated<'a>(before: impl IntoIterator<Item = &'a String>, wanted:
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
+    use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 
     use super::*;
 

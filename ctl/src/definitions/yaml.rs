@@ -29,8 +29,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<Node>, Problem> {
     let mut documents = Vec::new();
     loop {
         match reader.event()? {
-            (Event::StreamEnd, _) => return Ok(documents),
-            (Event::DocumentStart(..), _) => {
+            None => return Ok(documents),
+            Some((Event::DocumentStart { .. }, _)) => {
                 documents.extend(reader.node(0)?.filter(|node| !matches!(node.value, Value::Null)));
             }
             _ => {}
@@ -46,18 +46,15 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Returns the next event and its line.
-    fn event(&mut self) -> Result<(Event<'a>, usize), Problem> {
-        match self.parser.next() {
-            Some(Ok((event, span))) => Ok((event, span.start.line())),
-            Some(Err(error)) => Err(syntax_error(self.text, &error)),
-            None => Ok((Event::StreamEnd, 0)),
-        }
+    /// Returns the next event and its line, or `None` after the last event.
+    fn event(&mut self) -> Result<Option<(Event<'a>, usize)>, Problem> {
+        let next = self.parser.next().transpose().map_err(|error| syntax_error(self.text, &error))?;
+        Ok(next.map(|(event, span)| (event, span.start.line())))
     }
 
     /// Reads the next value. Returns `None` at the end of a list or map.
     fn node(&mut self, depth: usize) -> Result<Option<Node>, Problem> {
-        let (event, line) = self.event()?;
+        let Some((event, line)) = self.event()? else { return Ok(None) };
         if event.tag().is_some_and(|tag| tag.is_custom() && tag.original() != "!") {
             // An unquoted password that begins with `!` is a tag, so it is not shown.
             return Err(Problem::at(line, "YAML tags are not supported", "put a value that begins with ! in quotes"));
@@ -65,16 +62,17 @@ impl<'a> Reader<'a> {
         self.budget.spend(event.scalar().map_or(0, |(text, _)| text.len()), depth, line)?;
         let anchor = event.anchor_id();
         let value = match event {
-            Event::Scalar(text, style, _, tag) => {
-                let is_word = style == ScalarStyle::Plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
+            Event::Scalar { value: text, style, tag, .. } => {
+                let is_word =
+                    matches!(style, ScalarStyle::Plain { .. }) && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
                 let is_null = tag.map_or(is_word, |tag| tag.is_yaml_core_schema_tag("null"));
                 if is_null { Value::Null } else { Value::Text(text.into_owned()) }
             }
-            Event::SequenceStart(..) => {
+            Event::SequenceStart { .. } => {
                 Value::List(std::iter::from_fn(|| self.node(depth + 1).transpose()).collect::<Result<_, _>>()?)
             }
-            Event::MappingStart(..) => Value::Map(self.map(depth + 1)?),
-            Event::Alias(id) => {
+            Event::MappingStart { .. } => Value::Map(self.map(depth + 1)?),
+            Event::Alias { anchor_id: id, .. } => {
                 let recursive = || Problem::at(line, "an alias is inside its own anchor", FORMATS);
                 copy(self.anchors.get(&id).ok_or_else(recursive)?, depth, &mut self.budget)?.value
             }

@@ -72,19 +72,19 @@ fn with_exponent<'a>(bytes: &'a [u8], mantissa: Mantissa, scratch: &'a mut Scrat
     // Number of digits before the decimal point; negative if the value is below 0.1.
     let before = (point - whole) as i64 - zeros as i64 + exponent;
     scratch.clear();
-    scratch.extend_from_slice(&bytes[at..whole]);
+    scratch.extend(&bytes[at..whole]);
     let split = before.clamp(0, significant.len() as i64) as usize;
     let missing = before.unsigned_abs() as usize;
     if before <= 0 {
-        scratch.extend_from_slice(b"0.");
+        scratch.extend(b"0.");
         scratch.extend(std::iter::repeat_n(b'0', missing));
-        scratch.extend_from_slice(significant);
+        scratch.extend(significant);
     } else {
-        scratch.extend_from_slice(&significant[..split]);
+        scratch.extend(&significant[..split]);
         scratch.extend(std::iter::repeat_n(b'0', missing - split));
         if split < significant.len() {
             scratch.push(b'.');
-            scratch.extend_from_slice(&significant[split..]);
+            scratch.extend(&significant[split..]);
         }
     }
     Some((end, scratch))

@@ -3,7 +3,7 @@
 use smallvec::SmallVec;
 
 /// Buffer for an unescaped string or an expanded number. Longer ones go to the heap, bounded by the message size.
-pub(super) type Scratch = SmallVec<[u8; 128]>;
+pub(super) type Scratch = SmallVec<u8, 128>;
 
 const EACH: u64 = 0x0101_0101_0101_0101;
 const HIGH: u64 = 0x8080_8080_8080_8080;
@@ -31,7 +31,7 @@ pub(super) fn run_end(bytes: &[u8], mut at: usize) -> Option<usize> {
 pub(super) fn unescape(bytes: &[u8], mut at: usize, plain: &mut Scratch) -> Option<usize> {
     loop {
         let end = run_end(bytes, at)?;
-        plain.extend_from_slice(&bytes[at..end]);
+        plain.extend(&bytes[at..end]);
         match bytes[end] {
             b'"' => return Some(end + 1),
             b'\\' => at = escape(bytes, end + 1, plain)?,
@@ -76,8 +76,8 @@ fn hex(bytes: &[u8], at: usize) -> Option<u32> {
 /// Encodes a code point as UTF-8. A lone surrogate is encoded by the same scheme (WTF-8), so it equals only itself.
 fn encode(code: u32, plain: &mut Scratch) {
     match char::from_u32(code) {
-        Some(character) => plain.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),
-        None => plain.extend_from_slice(&[0xed, 0x80 | (code >> 6 & 0x3f) as u8, 0x80 | (code & 0x3f) as u8]),
+        Some(character) => plain.extend(character.encode_utf8(&mut [0; 4]).as_bytes()),
+        None => plain.extend([0xed, 0x80 | (code >> 6 & 0x3f) as u8, 0x80 | (code & 0x3f) as u8]),
     }
 }
 

@@ -44,7 +44,7 @@ impl<P> Merge<P> {
         let [joiner_lacks, reference_lacks] = found.leaves_out;
         let lasts_ms = with.joiner[found.settled.joiner - 1].at_ms - with.joiner[found.first.joiner].at_ms;
         if joiner_lacks.abs_diff(reference_lacks) <= 1 && joiner_lacks as u64 <= lasts_ms / 1_000 + 1 {
-            return Some(alignment).filter(|_| !found.may_be_late);
+            return (!found.may_be_late).then_some(alignment);
         }
         if joiner_lacks.max(reference_lacks) < LACKING_MIN {
             return None;

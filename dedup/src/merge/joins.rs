@@ -46,7 +46,7 @@ pub(super) struct Alignment {
     /// Entries that the joining subscription has yet to deliver.
     pub(super) open: HashSet<u64, BuildFoldingHasher>,
     /// The reference's frames before the cut, by fingerprint: the joining subscription's frames before the cut may be copies of them.
-    pub(super) pool: HashMap<Fingerprint, SmallVec<[RingFrame; 2]>, BuildFoldingHasher>,
+    pub(super) pool: HashMap<Fingerprint, SmallVec<RingFrame, 2>, BuildFoldingHasher>,
     /// Messages before the cut that are written anyway, because they belong to a channel that the reference lacks.
     pub(super) missing: HashSet<Fingerprint, BuildFoldingHasher>,
     /// The side that lacks a channel, and the number of messages that it lacks.
@@ -59,7 +59,7 @@ pub(super) struct Alignment {
 impl Alignment {
     /// `from` is the first of the reference's frames that the joining subscription may have a copy of.
     pub(super) fn new(reference: &Aligned, from: usize, cut: CleanCut) -> Self {
-        let mut pool: HashMap<_, SmallVec<_>, _> = HashMap::default();
+        let mut pool: HashMap<_, SmallVec<_, _>, _> = HashMap::default();
         for past in reference.ring.since(from).take(cut.ring.saturating_sub(from)) {
             pool.entry(past.fingerprint).or_default().push(*past);
         }

@@ -84,7 +84,7 @@ impl Layout {
     /// Returns the start of the part whose rows or manifest have this path.
     pub(super) fn start_of(self, path: &Path) -> Option<u64> {
         let name = path.file_name()?.to_str()?.trim_start_matches('_').trim_end_matches(MANIFEST_SUFFIX);
-        let start = DateTime::strptime(FILE_NAME, name).ok()?.to_zoned(TimeZone::UTC).ok()?;
+        let start = DateTime::strptime(FILE_NAME, name).ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
         let start_ms = self.floor(start.timestamp().as_millisecond().try_into().ok()?);
         (path == self.data_path(start_ms) || path == self.manifest_path(start_ms)).then_some(start_ms)
     }

@@ -208,6 +208,6 @@ impl<'a> Merge<'a> {
             valid.entry(group).or_default().extend(invalid.outside(period.clone()).iter());
         }
         let invalid = valid.values().flat_map(|valid| Vec::from_iter(valid.outside(period.clone()).iter()));
-        Some(invalid.collect()).filter(|_| !valid.is_empty())
+        (!valid.is_empty()).then(|| invalid.collect())
     }
 }

@@ -113,7 +113,7 @@ impl Host {
         times.sort_unstable_by(|a, b| b.cmp(a));
         let wait_until = |request: &DialRequest| self.due_at(request, &times, nodes).filter(|at| *at > now);
         // During an outage the sessions take turns, so that one with a wrong URL cannot keep out the others.
-        let rank = |request: &DialRequest| Some(request.priority).filter(|_| !self.is_down_for(request)).ok_or(());
+        let rank = |request: &DialRequest| (!self.is_down_for(request)).then_some(request.priority).ok_or(());
         let ready = self.queue.iter().filter(|(_, request)| wait_until(request).is_none());
         if ready.min_by_key(|(_, request)| rank(request)).is_some_and(|(first, _)| *first == number) {
             self.dials.insert(RandomState::new().hash_one(number), (now, nodes > 1));

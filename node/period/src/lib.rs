@@ -12,7 +12,7 @@ pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Parses a time with its zone, a day for its start in UTC, or a duration before now.
 pub fn time(text: &str) -> Result<SystemTime, String> {
     match (text.parse::<Timestamp>(), humantime::parse_duration(text)) {
-        (Ok(timestamp), _) => since_1970(Some(timestamp.into())),
+        (Ok(timestamp), _) => since_1970(timestamp.try_into().ok()),
         (_, Ok(ago)) => since_1970(SystemTime::now().checked_sub(ago)),
         _ if text == "now" => Ok(SystemTime::now()),
         _ => day(text).map_err(|_| {
@@ -29,15 +29,15 @@ pub fn length(text: &str) -> Result<Duration, String> {
 
 /// Parses a date, `today` or `yesterday`, and returns the start of that day in UTC.
 pub fn day(text: &str) -> Result<SystemTime, String> {
-    let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
+    let today = Timestamp::now().to_zoned_datetime(TimeZone::UTC).date();
     let date = match text {
         "today" => Ok(today),
         "yesterday" => today.yesterday(),
         _ => Date::strptime("%Y-%m-%d", text),
     };
-    let start = date.and_then(|date| date.to_zoned(TimeZone::UTC));
+    let start = date.and_then(|date| date.to_zoned_datetime(TimeZone::UTC));
     let start = start.map_err(|_| "expected a date such as 2026-01-05, yesterday or today")?;
-    since_1970(Some(start.timestamp().into()))
+    since_1970(start.timestamp().try_into().ok())
 }
 
 fn since_1970(time: Option<SystemTime>) -> Result<SystemTime, String> {

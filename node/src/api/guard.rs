@@ -131,6 +131,7 @@ impl Guard {
         }
     }
 
+    #[expect(clippy::result_large_err, reason = "the only caller takes the error apart at once")]
     async fn admit(
         &self,
         path: &str,

@@ -303,7 +303,7 @@ fn storms(nodes: u64, streams: usize) {
     let mut cluster = Cluster::new(nodes, streams);
     let share = |part: u64| (nodes / part).max(1);
     let mut random = StdRng::seed_from_u64(SEED);
-    let mut some = |count: u64| (1..=nodes).choose_multiple(&mut random, count as usize);
+    let mut some = |count: u64| (1..=nodes).sample(&mut random, count as usize);
 
     println!("{nodes} nodes, {streams} streams, {} writers", cluster.state.writers().len());
     println!("| storm | nodes | their roles | entries | log | owned: max/mean | all: max/mean | idle nodes |");

@@ -165,9 +165,7 @@ impl PresenceService for FakeLeaders {
         let received = self.received.clone();
         let dies = self
             .deaths
-            .fetch_update(std::sync::atomic::Ordering::SeqCst, std::sync::atomic::Ordering::SeqCst, |n| {
-                n.checked_sub(1)
-            })
+            .try_update(std::sync::atomic::Ordering::SeqCst, std::sync::atomic::Ordering::SeqCst, |n| n.checked_sub(1))
             .is_ok();
         Ok(Response::new(Box::pin(async_stream::stream! {
             loop {

@@ -95,7 +95,7 @@ pub(super) fn add_default_headers(
     let kind = if is_json(body.as_bytes()) { "application/json" } else { "application/x-www-form-urlencoded" };
     let basic = endpoint.user_info.as_ref().map(|user_info| basic_authorization(user_info, sent));
     let basic = basic.as_ref().and_then(|value| value.to_str().ok());
-    for (name, value) in [("Content-Type", Some(kind).filter(|_| !body.is_empty())), ("Authorization", basic)] {
+    for (name, value) in [("Content-Type", (!body.is_empty()).then_some(kind)), ("Authorization", basic)] {
         let is_given = headers.iter().any(|(given, _)| given.eq_ignore_ascii_case(name));
         headers.extend(value.filter(|_| !is_given).map(|value| (name.to_owned(), value.to_owned())));
     }

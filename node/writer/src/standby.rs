@@ -142,7 +142,7 @@ impl StreamStandby {
     pub(crate) fn renamed(&mut self, id: SubscriptionId) -> u64 {
         self.queue.clear();
         self.queue.push_back(QueuedSubscription::new(id));
-        self.marks.continuing = Some(id).filter(|_| !self.is_subscribing && self.late_ms == 0);
+        self.marks.continuing = (!self.is_subscribing && self.late_ms == 0).then_some(id);
         self.retention.renamed(id)
     }
 

@@ -1,7 +1,7 @@
 //! Makes the messages of a large market in Binance's format from those of a few captured symbols. Pure.
 
 use anyhow::{Result, ensure};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde_json::{Value, json};
 
 pub(super) const SYMBOLS: usize = 1_000;

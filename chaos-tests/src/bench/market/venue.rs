@@ -101,7 +101,6 @@ async fn publish(market: Arc<Mutex<Market>>, per_second: u64, events: Events) {
 async fn serve(connection: TcpStream, tls: TlsAcceptor, events: Events) -> Result<()> {
     connection.set_nodelay(true)?;
     let mut channels = HashSet::new();
-    #[expect(clippy::result_large_err, reason = "tungstenite prescribes the signature")]
     let read_url = |request: &Request, response: Response| {
         channels
             .extend(request.uri().query().unwrap_or_default().split(['=', '/']).filter_map(messages::channel_index));

@@ -131,7 +131,7 @@ fn check_stream(new: &Site, feed: &Feed, topic: &str, is_old_cluster_alive: bool
     let events = new.run("-q events -o jsonl", 0);
     let gap = |event: Value| {
         let bound = |name: &str| event["attributes"][name].as_str()?.parse::<u64>().ok();
-        Some(bound("from_ms")? - GAP_SLACK_MS..=bound("to_ms")? + GAP_SLACK_MS).filter(|_| event["kind"] == "gap")
+        (event["kind"] == "gap").then_some(bound("from_ms")? - GAP_SLACK_MS..=bound("to_ms")? + GAP_SLACK_MS)
     };
     let gaps: Vec<_> = events.lines().filter_map(|line| gap(line.parse().ok()?)).collect();
     for missing in &report.missing {

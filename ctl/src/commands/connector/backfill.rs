@@ -125,7 +125,7 @@ async fn show_progress(mut connection: Connection, call: Call, name: &str) -> In
         if answer.as_ref().is_err_and(Error::is_unknown_method) {
             // An older node would record every further call as a denial.
             bar.enable_steady_tick(PROGRESS_EVERY);
-            return std::future::pending().await;
+            std::future::pending::<()>().await;
         }
         // The backfill does not depend on this call, and reports its own errors.
         let fill = answer.ok().and_then(|mut answer| answer.histories.remove(name)?.fill);

@@ -79,6 +79,7 @@ impl Intake {
         }
     }
 
+    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     async fn hand_over(
         &self,
         raft: &Raft,

@@ -175,6 +175,7 @@ fn without_advice(error: Error) -> Error {
 
 /// Applies the whole log, in memory. A follower learns of a commit after the caller does, so an entry that is not known
 /// to be committed may have been acknowledged.
+#[expect(clippy::result_large_err, reason = "openraft defines the error")]
 async fn replay(log: &mut LogStore, machine: &mut StateMachine) -> Result<Replay, StorageError> {
     let committed = log.read_committed().await?;
     let mut replay = Replay::default();

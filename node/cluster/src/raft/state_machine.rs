@@ -206,6 +206,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 }
 
 /// Encodes and writes on a blocking thread, since both take a while for a large state. Returns the body.
+#[expect(clippy::result_large_err, reason = "openraft defines the error")]
 async fn write_snapshot(
     path: PathBuf,
     seal: Seal,

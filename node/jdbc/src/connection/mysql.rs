@@ -100,7 +100,7 @@ impl Endpoint {
 
     async fn negotiate(&self) -> Result<Conn, Error> {
         let with = |tls: Option<SslOpts>| Conn::new(self.options.clone().ssl_opts(tls));
-        match with(Some(self.tls.clone()).filter(|_| self.mode != TlsMode::Disable)).await {
+        match with((self.mode != TlsMode::Disable).then(|| self.tls.clone())).await {
             Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) if self.mode < TlsMode::Require => {
                 with(None).await
             }

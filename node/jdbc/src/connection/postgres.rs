@@ -64,7 +64,7 @@ impl Postgres {
                 let error = match within(url.connect_timeout, Self::open(endpoint)).await {
                     Ok((it, is_primary)) if url.postgres.wants_primary != Some(!is_primary) => return Ok(it),
                     Ok((it, _)) => {
-                        second_choice = second_choice.or(Some(it).filter(|_| url.postgres.accepts_any));
+                        second_choice = second_choice.or(url.postgres.accepts_any.then_some(it));
                         DbError::new(ErrorKind::Unavailable, "it is not the kind of server that targetServerType names")
                     }
                     Err(error) => error,

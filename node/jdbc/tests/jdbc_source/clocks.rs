@@ -63,7 +63,7 @@ fn a_column_that_follows_the_zone_of_the_server_loses_no_row() {
 
 /// Returns a POSIX time zone whose summer time is 6 s ahead, and has lasted for half a year at this time.
 fn zone_whose_summer_time_ends_at(at: jiff::Timestamp) -> String {
-    let end = at.to_zoned(jiff::tz::TimeZone::fixed(jiff::tz::offset(-5)));
+    let end = at.to_zoned_datetime(jiff::tz::TimeZone::fixed(jiff::tz::offset(-5)));
     let start = (end.day_of_year() + 180) % 360;
     // PostgreSQL refuses a zone whose offset was not a whole minute when the year 2000 began, which was 19:00 on day 365 here.
     let covers_new_year = start >= end.day_of_year() || (end.day_of_year(), end.hour()) >= (365, 19);

@@ -161,7 +161,7 @@ impl<V> JavaMap<V> {
         // Entries of one bucket keep their insertion order, however often the table has grown.
         let rank =
             |(position, entry): (usize, &Entry<V>)| u64::from(entry.hash & self.bucket_mask()) << 32 | position as u64;
-        let mut order: SmallVec<[u64; INDEXED]> = self.entries.iter().enumerate().map(rank).collect();
+        let mut order: SmallVec<u64, INDEXED> = self.entries.iter().enumerate().map(rank).collect();
         order.sort_unstable();
         order.into_iter().map(|rank| &self.entries[rank as u32 as usize]).map(|entry| (&entry.key, &entry.value))
     }

@@ -2,7 +2,6 @@
 //! server. Tests wait for conditions with a deadline instead of sleeping; a missing event fails the test.
 #![allow(dead_code, reason = "each test binary uses its part of the kit")]
 #![allow(clippy::disallowed_methods, reason = "tests spawn the session under test themselves")]
-#![allow(clippy::result_large_err, reason = "the type of tungstenite's callback")]
 
 use std::{sync::Arc, time::Duration};
 

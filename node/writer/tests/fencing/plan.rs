@@ -233,7 +233,7 @@ impl Plan {
         let are_slow = prng.chance(0.3);
         let mut pace = || {
             let pace = Pace::draw(prng);
-            Some(pace).filter(|_| are_slow && !calm || bug == Bug::FullInboxDrops)
+            (are_slow && !calm || bug == Bug::FullInboxDrops).then_some(pace)
         };
         Self {
             has_marks: false,
