@@ -137,8 +137,8 @@ pub fn binary(name: &str) -> Result<PathBuf> {
         bail!("set TWINFEED_BIN_TWINFEED_OLD to the path of an older release's `twinfeed`");
     }
     let me = std::env::current_exe()?;
-    // Binaries are in the profile directory; tests are one level below it.
-    let candidates = me.ancestors().skip(1).take(2).map(|dir| dir.join(name));
+    // Binaries are in the profile directory, and tests are in its `build/PACKAGE/HASH/out`.
+    let candidates = me.ancestors().skip(1).take(5).map(|dir| dir.join(name));
     let command = if name == FAULTY_NODE { faults::build_command() } else { "cargo build --workspace".to_owned() };
     let found = candidates.into_iter().find(|path| path.is_file());
     let path = found.with_context(|| format!("`{name}` is not built: run `{command}` with the same profile first"))?;
