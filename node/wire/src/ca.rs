@@ -34,7 +34,7 @@ impl ClusterCa {
     /// # Errors
     /// The system's random number generator fails.
     pub fn generate(cluster: &str) -> Result<CertificateAndKey, rcgen::Error> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = valid_for(CA_DAYS);
         params.distinguished_name.push(DnType::CommonName, format!("{CA_NAME_PREFIX}{cluster}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -61,7 +61,7 @@ impl ClusterCa {
         hosts: &[String],
         days: u32,
     ) -> Result<CertificateAndKey, rcgen::Error> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = valid_for(days);
         params.distinguished_name.push(DnType::CommonName, identity.name.as_str());
         params.subject_alt_names = CertificateParams::new(hosts)?.subject_alt_names;
@@ -73,6 +73,11 @@ impl ClusterCa {
     }
 }
 
+/// Names the curve, because the default of `rcgen` differs between its versions.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 fn valid_for(days: u32) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = rcgen::DistinguishedName::new();
@@ -80,4 +85,19 @@ fn valid_for(days: u32) -> CertificateParams {
     params.not_before = (now - CLOCK_SKEW).into();
     params.not_after = (now + DAY * days).into();
     params
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_on_the_curve_p256() {
+        let authority = ClusterCa::generate("c").unwrap();
+        let identity = CertificateIdentity { cluster: "c".into(), kind: crate::HolderKind::Node, name: "n1".into() };
+        let issued = ClusterCa::load(&authority).unwrap().issue(&identity, &[], 1).unwrap();
+        for made in [authority, issued] {
+            assert_eq!(KeyPair::from_pem(&made.key).unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+        }
+    }
 }

@@ -188,7 +188,8 @@ mod tests {
 
     impl Signer {
         fn new(kid: &'static str) -> Self {
-            Self(EncodingKey::from_ec_der(&rcgen::KeyPair::generate().expect("a key").serialize_der()), kid)
+            let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
+            Self(EncodingKey::from_ec_der(&key.serialize_der()), kid)
         }
 
         fn public(&self) -> Value {
