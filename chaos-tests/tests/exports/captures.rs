@@ -6,6 +6,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use twinfeed_chaos::{
     broker::Broker,
+    cache,
     harness::{Origin, SyntheticRecording},
     testing::unique,
 };
@@ -13,7 +14,9 @@ use twinfeed_chaos::{
 use super::readers::{expect_code, installed, python, run, time};
 
 const VENUES: [&str; 3] = ["binance", "coinbase", "kraken"];
-const BACKTESTERS: [&str; 2] = ["hftbacktest==2.4.4", "nautilus_trader==1.231.0"];
+/// With the packages that hftbacktest's loader imports.
+const BACKTESTERS: [&str; 3] = ["nautilus_trader==1.231.0", "numba==0.68.1", "polars==2.2.0"];
+const HFTBACKTEST: &str = "hftbacktest==2.4.4";
 
 fn captures(command: &str, venue: &str) -> Command {
     let mut python = python("captures.py");
@@ -53,11 +56,18 @@ fn the_tables_have_the_candles_and_the_books_of_real_feeds() {
 #[test]
 #[ignore = "installs two backtesters"]
 fn backtesters_load_the_tables_as_csv() {
+    // Its requirements name a NumPy that has no build for Python 3.14.
+    let hftbacktest = cache::filled(HFTBACKTEST, |directory| {
+        let mut pip = Command::new("python3");
+        pip.args(["-m", "pip", "install", "--quiet", "--no-deps", HFTBACKTEST, "--target"]).arg(directory);
+        cache::run(&mut pip)
+    });
+    let packages = std::env::join_paths([installed(&BACKTESTERS), hftbacktest.unwrap()]).unwrap();
     let directory = tempfile::tempdir().unwrap();
     for venue in VENUES {
         let market = export(venue, &directory);
         expect_code(captures("csv", venue).arg(&market), 0);
         let mut load = python("backtesters.py");
-        println!("{venue}: {}", expect_code(load.arg(market).env("PYTHONPATH", installed(&BACKTESTERS)), 0));
+        println!("{venue}: {}", expect_code(load.arg(market).env("PYTHONPATH", &packages), 0));
     }
 }
