@@ -9,7 +9,7 @@ use super::{
     Addressing, ArchiveRules, FillCounts, Window,
     classifier::plain,
     numbers::ChannelPlan,
-    positions::{KnownNumbers, Tracker, Undated},
+    positions::{KnownNumbers, Tracker},
     scan::{Bounds, RecordsWithin, Retained, Survey},
 };
 use crate::{
@@ -100,12 +100,6 @@ pub(super) enum PartState {
 }
 
 impl Part {
-    fn note_undated(&mut self, symbol: &Symbol, undated: &Undated, bounds: Bounds) {
-        for (kind, anchor) in undated.sent_within(symbol, bounds, &self.before) {
-            self.within.add(*kind, anchor);
-        }
-    }
-
     pub(super) fn is_done(&self) -> bool {
         matches!(self.state, PartState::Verified | PartState::Unconfirmed)
     }
@@ -128,6 +122,8 @@ pub(super) struct Expectation<'a> {
     pub(super) rules: &'a ArchiveRules,
     pub(super) tracker: &'a Tracker,
     pub(super) wall_ms: u64,
+    /// How far this node's clock is behind Kafka's. The archive may date a record that much later.
+    pub(super) behind_ms: u64,
 }
 
 impl Expectation<'_> {
@@ -195,9 +191,10 @@ impl Expectation<'_> {
         let after = self.after(part, bounds);
         let after = after.get(nth(after.len(), 1));
         let to_ms = match after {
-            Some((anchor, true)) => anchor.at_ms.saturating_add(late_ms),
-            Some((anchor, false)) => {
-                anchor.at_ms.saturating_add(late_ms).min(bounds.to_ms.saturating_add(margin_ms(part.widenings[1])))
+            Some((anchor, is_first)) => {
+                let limit_ms =
+                    if *is_first { u64::MAX } else { bounds.to_ms.saturating_add(margin_ms(part.widenings[1])) };
+                anchor.at_ms.saturating_add(late_ms).min(limit_ms).saturating_add(self.behind_ms)
             }
             None => bounds.to_ms.saturating_add(late_ms).min(self.wall_ms.max(bounds.to_ms + self.rules.margin_ms)),
         };
@@ -288,7 +285,8 @@ impl Job {
         let is_within = |it: &&Anchor| bounds.contains(it.at_ms, it.record) && !tracker.classifier.is_undated(it.at_ms);
         for (symbol, part) in self.parts.iter_mut().filter(|(_, part)| part.state != PartState::Verified) {
             if self.before.is_some() {
-                part.note_undated(symbol, &tracker.undated, bounds);
+                let sent = tracker.undated.sent_within(symbol, bounds, &part.before);
+                sent.into_iter().for_each(|(kind, anchor)| part.within.add(*kind, anchor));
             }
             for position in tracker.latest.symbols.get(symbol).into_iter().flat_map(|it| &it.kinds) {
                 let recent = position.resumed.iter().map(|(_, anchor)| anchor).chain(&position.last);
@@ -332,7 +330,10 @@ impl Job {
             part.number_before_survey = below.map(|numbers| numbers.end - 1);
         }
         for (symbol, part) in &mut self.parts {
-            part.note_undated(symbol, &survey.undated, self.bounds);
+            // Without stored positions, the part's position is the latest, and has the gap's own records. The survey has noted repeats.
+            let before = if self.before.is_some() { &part.before } else { &SymbolPosition::default() };
+            let sent = survey.undated.sent_within(symbol, self.bounds, before);
+            sent.into_iter().for_each(|(kind, anchor)| part.within.add(*kind, anchor));
         }
         for (symbol, position) in survey.before {
             let Some(part) = self.parts.get_mut(&symbol) else { continue };

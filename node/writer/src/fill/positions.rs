@@ -36,7 +36,7 @@ pub(super) type Samples = BTreeMap<Hex, Bytes>;
 /// The records that may belong to a preamble.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Undated {
-    /// Each symbol's latest ones, with their kinds.
+    /// Each symbol's first and latest ones, with their kinds. An answer must reach both ends of what the topic has within a gap.
     records: BTreeMap<Symbol, Vec<(Hex, Anchor)>>,
     /// The kinds of which a preamble has repeated an earlier message.
     repeated: BTreeSet<Hex>,
@@ -50,7 +50,9 @@ impl Undated {
             self.repeated.insert(class.kind);
         }
         let records = self.records.entry(Arc::clone(&class.symbol)).or_default();
-        records.drain(..records.len().saturating_sub(UNDATED_MAX - 1));
+        if records.len() >= UNDATED_MAX {
+            records.drain(1..=records.len() - (UNDATED_MAX - 1));
+        }
         records.push((class.kind, anchor));
     }
 

@@ -99,7 +99,8 @@ impl Round {
 
 impl Filler {
     pub(super) fn expectation(&self, context: &FillContext<'_>) -> Expectation<'_> {
-        Expectation { rules: &self.rules, tracker: &self.tracker, wall_ms: context.now.wall_ms() }
+        let behind_ms = context.reporter.clock.behind_ms(context.now).unwrap_or(0);
+        Expectation { rules: &self.rules, tracker: &self.tracker, wall_ms: context.now.wall_ms(), behind_ms }
     }
 
     fn judge<'a>(

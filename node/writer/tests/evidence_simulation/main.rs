@@ -74,9 +74,11 @@ fn the_seeds_that_have_exposed_a_defect_pass() {
         (Mode::WrongClocks, 1_840, "a standby's record from before a refusal has a time after it"),
         (Mode::WrongClocks, 3_416, "Kafka stamps a checkpoint at the end of the round trip"),
         (Mode::WrongClocks, 3_512, "no record precedes the gap, and two answers begin long after it"),
+        (Mode::WrongClocks, 6_101, "a gap has many undated records, and two answers lack the first"),
         (Mode::WrongClocks, 9_159, "an early answer has records that a former owner has dated a minute back"),
         (Mode::WrongClocks, 10_122, "a node whose clock is behind takes over just after a refusal"),
         (Mode::WrongClocks, 17_594, "a standby's record from after a refusal has a time before it"),
+        (Mode::WrongClocks, 18_359, "a gap without stored positions has records within it, and two answers lack them"),
         (Mode::WrongClocks, 21_867, "a former owner's clock was behind, and was set before its last checkpoint"),
     ] {
         let mut cluster = Cluster::new(mode, seed);
