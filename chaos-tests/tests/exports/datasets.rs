@@ -38,7 +38,10 @@ struct Past {
 
 impl Past {
     fn start() -> Self {
-        let from_ms = now_ms() / DAY_MS * DAY_MS - 2 * DAY_MS - 2 * HOUR_MS;
+        Self::created_at(now_ms() / DAY_MS * DAY_MS - 2 * DAY_MS - 2 * HOUR_MS)
+    }
+
+    fn created_at(from_ms: u64) -> Self {
         let description =
             json!({"symbol_fields": ["/symbol"], "time_fields": ["/timestamp"], "archive_age_ms": 7 * DAY_MS});
         let recording =
@@ -334,4 +337,16 @@ fn an_old_hour_is_read_with_its_fill_and_without_what_follows() {
     );
     // The client fetches ahead of a range's end, by a varying amount.
     assert!(with_ten_hours < with_an_hour + 2 * 180 * PADDING && unlisted > with_an_hour + 8 * 180 * PADDING);
+}
+
+#[test]
+fn parts_that_wait_for_a_new_connector_are_reported_as_missing() {
+    let past = Past::created_at(now_ms() - MINUTE_MS);
+    let (began_ms, at_ms) = (past.at_ms(1) - 1_000, past.at_ms(1));
+    let checkpoint = json!({"connector": NAME, "epoch": 1, "part": 1, "at_ms": at_ms, "clock_ahead_ms": 0, "records": 0, "gap_count": 0,
+        "began_ms": began_ms, "complete": [[began_ms, at_ms]], "through_ms": at_ms, "start_offsets": {}, "end_offsets": {}});
+    past.recording.state("checkpoint/1/1", &checkpoint).unwrap();
+    let printed =
+        expect_code(&mut past.command(&format!("--into data --every 10s --to {}", time(past.from_ms + 20_000))), 1);
+    assert!(printed.contains("another export may help") && past.parts().is_empty(), "{printed}");
 }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use twinfeed_kafka::verdict::{Question, RecordedStream, judge};
+use twinfeed_kafka::verdict::{Question, RecordedStream, StreamEvidence, judge};
 use twinfeed_runtime::clock::wall_ms;
 
 use super::{
@@ -53,6 +53,8 @@ pub(super) struct Market {
     /// A time, and the offsets from which all records were written after it.
     timely_ends: (u64, Offsets),
     horizon: Horizon,
+    /// The last round has left the first parts unwritten, because a connector has yet to start.
+    awaits_start: bool,
     has_tables: bool,
     warnings: BTreeMap<PathBuf, String>,
 }
@@ -81,6 +83,7 @@ impl Market {
             store,
             parts: Parts::new(),
             timely_ends: (0, Offsets::new()),
+            awaits_start: false,
             has_tables: true,
             warnings: BTreeMap::new(),
         })
@@ -91,8 +94,9 @@ impl Market {
     }
 
     pub(super) fn update(&mut self, topics: &Topics, catalog: &mut CheckpointTopics) -> Result<()> {
+        self.awaits_start = false;
         let result = self.round(topics, catalog);
-        self.horizon.is_up_to_date = result.is_ok();
+        self.horizon.is_up_to_date = result.is_ok() && !self.awaits_start;
         result
     }
 
@@ -152,8 +156,14 @@ impl Market {
             (self.layout(), question.window.clone(), &round.evidence);
         let verdict = judge(scope, of_streams, &Question { now_ms: round.now_ms, ..question });
         let is_new = self.parts.is_empty() && self.horizon.began_ms.is_some_and(|ms| round.now_ms < ms + START_MS_MAX);
-        if is_new && Outlook::of(&verdict, of_streams, &window).lacks_start {
-            self.horizon.due.end = self.horizon.due.start;
+        let has_begun =
+            |it: &StreamEvidence| it.coverage.rows.iter().any(|row| row.unknown.is_none() && row.from_ms < window.end);
+        if is_new && !of_streams.iter().all(has_begun) && Outlook::of(&verdict, of_streams, &window).lacks_start {
+            self.awaits_start = true;
+            // A watch writes these parts soon. A single run must report them as missing.
+            if self.args.watch {
+                self.horizon.due.end = self.horizon.due.start;
+            }
             return Ok(());
         }
         let late = self.with_late_rows(round, &window)?;
