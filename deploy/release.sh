@@ -114,7 +114,7 @@ build_deb() {
   (cd "$root" && find usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
   # dpkg-shlibdeps expects to run in a source package.
   touch "$work/deb/debian/control"
-  libraries=$(cd "$work/deb" && dpkg-shlibdeps -O debian/twinfeed/usr/bin/*)
+  libraries=$(cd "$work/deb" && dpkg-shlibdeps -l"$SYSTEM_LIBRARIES" -O debian/twinfeed/usr/bin/*)
   fill_in "$here/package/deb/control" "ARCHITECTURE=$(dpkg --print-architecture)" "LIBRARIES=${libraries#shlibs:Depends=}" \
     "SIZE=$(du -sk --apparent-size "$root/usr" | cut -f 1)" >"$root/DEBIAN/control"
   dpkg-deb --root-owner-group "${deb_compression[@]}" --build "$root" "$files" >/dev/null

@@ -3,6 +3,10 @@
 
 CHECKOUT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 
+# The distribution's own libraries. The loader may prefer those of a compiler that belongs to no package, which users do not have.
+# shellcheck disable=SC2034
+SYSTEM_LIBRARIES=/lib/$(uname -m)-linux-gnu
+
 source_version() { sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"$/\1/p' "$CHECKOUT/Cargo.toml"; }
 
 # The short commit, with `-dirty` if files differ from it. Without Git, TWINFEED_COMMIT may name it.

@@ -14,7 +14,7 @@ image() {
   echo 'hosts: files dns' >"$directory/root/etc/nsswitch.conf"
   for program in "$@"; do
     install "$program" "$directory/root/usr/bin/"
-    for library in $(ldd "$program" | grep -o '/[^ ]*'); do
+    for library in $(LD_LIBRARY_PATH=$SYSTEM_LIBRARIES ldd "$program" | grep -o '/[^ ]*'); do
       install -D "$library" "$directory/root$library"
     done
   done

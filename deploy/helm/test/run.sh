@@ -25,6 +25,8 @@ TEMPORARY_LOGS='' SANDBOX=''
 . "$HERE/output.sh"
 # shellcheck source=deploy/helm/test/tools.sh
 . "$HERE/tools.sh"
+# shellcheck source=deploy/package/build.sh
+. "$HERE/../../package/build.sh"
 # shellcheck source=deploy/helm/test/images.sh
 . "$HERE/images.sh"
 # shellcheck source=deploy/helm/test/sandbox.sh
