@@ -3,7 +3,7 @@
 
 CHECKOUT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 
-# The distribution's own libraries. The loader may prefer those of a compiler that belongs to no package, which users do not have.
+# Packages and images must use the distribution's libraries. A separately installed GCC can put its own libgcc_s first in the search path.
 # shellcheck disable=SC2034
 SYSTEM_LIBRARIES=/lib/$(uname -m)-linux-gnu
 

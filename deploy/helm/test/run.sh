@@ -16,7 +16,9 @@ set -euo pipefail
 export LC_ALL=C TZ=UTC
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-ROOT=$(cd "$HERE/../../.." && pwd)
+# shellcheck source=deploy/package/build.sh
+. "$HERE/../../package/build.sh"
+ROOT=$CHECKOUT
 ALL_STEPS=(lint values install test dataset rollouts delete-owner scale lost-volume single scale-to-zero lost-majority restore upgrade)
 BINARIES='' OLD_BINARIES='' LOGS='' ROLLOUTS=5 RATE=2000 STEPS=()
 TEMPORARY_LOGS='' SANDBOX=''
@@ -25,8 +27,6 @@ TEMPORARY_LOGS='' SANDBOX=''
 . "$HERE/output.sh"
 # shellcheck source=deploy/helm/test/tools.sh
 . "$HERE/tools.sh"
-# shellcheck source=deploy/package/build.sh
-. "$HERE/../../package/build.sh"
 # shellcheck source=deploy/helm/test/images.sh
 . "$HERE/images.sh"
 # shellcheck source=deploy/helm/test/sandbox.sh
