@@ -171,12 +171,14 @@ impl Job<'_> {
     fn run_cryptofeed(&self, mode: &str) -> Result<Usage> {
         let packages = cache::python_packages(&PACKAGES.join("\n"))?;
         let mut python = Command::new("python3");
-        python.current_dir(self.directory()?).env("PYTHONPATH", packages).env("SSL_CERT_FILE", &self.ca_file);
+        // Python starts where its packages were installed, because pyenv selects the version of Python by the working directory.
+        python.env("PYTHONPATH", packages).env("SSL_CERT_FILE", &self.ca_file);
         // It would keep the symbols of the test venue in the user's cache, as those of Binance.
         python.env("XDG_CACHE_HOME", self.directory()?);
         python.args(["-c", include_str!("record.py")]);
         python.args([self.venue.websocket, self.venue.http].map(|address| address.to_string()));
-        let process = Process::start("cryptofeed", self.directory()?, python.args([self.bootstrap, self.topic, mode]))?;
+        python.args([self.bootstrap, self.topic, mode]).arg(self.directory()?);
+        let process = Process::start("cryptofeed", self.directory()?, &mut python)?;
         sleep_for(CRYPTOFEED_START);
         self.sample(&[process.pid()]).with_context(|| process.log_tail())
     }

@@ -1,6 +1,7 @@
 """Records all trades and books of the benchmark's venue in one topic, with cryptofeed and its Kafka back end."""
 
 import importlib
+import os
 import sys
 
 # Only the benchmark installs these packages, and they have no type annotations.
@@ -9,7 +10,9 @@ cryptofeed, connection, exchanges, kafka = (
 )
 
 
-def main(websocket: str, http: str, bootstrap: str, topic: str, mode: str) -> None:
+def main(websocket: str, http: str, bootstrap: str, topic: str, mode: str, directory: str) -> None:
+    # cryptofeed writes its log into the working directory.
+    os.chdir(directory)
     venue = exchanges.Binance
     venue.websocket_endpoints = [connection.WebsocketEndpoint(f"wss://{websocket}")]
     venue.rest_endpoints = [connection.RestEndpoint(f"http://{http}", routes=venue.rest_endpoints[0].routes)]
