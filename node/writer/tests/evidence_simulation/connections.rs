@@ -84,8 +84,10 @@ impl Cluster {
         for _ in 0..count {
             let message = self.venue.publish(symbol, is_trade, START_MS + self.now_ms);
             for node in (0..2).filter(|_| !message.is_omitted) {
-                if self.nodes[node].connection.as_ref().is_some_and(|it| it.refused.is_none_or(|(it, _)| it != symbol))
-                {
+                let Some(connection) = &self.nodes[node].connection else { continue };
+                if connection.refused.is_some_and(|(refused, _)| refused == symbol) {
+                    self.oracle.refused.insert((node, self.venue.by_payload[&message.payload]));
+                } else {
                     self.transmit(node, Packet::Data(message.payload.clone()));
                 }
             }

@@ -80,6 +80,7 @@ fn the_seeds_that_have_exposed_a_defect_pass() {
         (Mode::WrongClocks, 17_594, "a standby's record from after a refusal has a time before it"),
         (Mode::WrongClocks, 18_359, "a gap without stored positions has records within it, and two answers lack them"),
         (Mode::WrongClocks, 21_867, "a former owner's clock was behind, and was set before its last checkpoint"),
+        (Mode::WrongClocks, 25_306, "the server accepts a symbol on the standby's connection before the owner's"),
     ] {
         let mut cluster = Cluster::new(mode, seed);
         cluster.run();

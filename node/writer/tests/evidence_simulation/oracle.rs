@@ -1,6 +1,6 @@
 //! Compares what the writers claim with what the venue has sent. Each claim is judged when it is written, and again at the end.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use twinfeed_dedup::Distinct;
 use twinfeed_writer::{
@@ -61,6 +61,8 @@ pub(crate) struct Oracle {
     pub(crate) violations: Vec<String>,
     /// Whether a subscription has delivered each written message, by its position in the venue's list.
     written: HashMap<usize, bool>,
+    /// Each node with the positions of the messages that its open connection was not sent, because their symbol was refused.
+    pub(crate) refused: HashSet<(usize, usize)>,
     books: [Book; NAMES.len()],
 }
 
@@ -119,8 +121,9 @@ impl Cluster {
         let earlier = self.oracle.written.insert(index, is_delivered);
         self.oracle.tally.written += u64::from(!is_delivered);
         if let Some(number) = number(payload, "last").filter(|_| earlier.is_none()) {
-            // The other subscription can supply an update late, and no place of the book lies after it and before its successor.
-            let is_late = number < book.highest_update;
+            // A book is placed among the updates of the owner's connection. The other subscription can supply an update that this
+            // connection lacks at any later time, so docs/books.md tells consumers to skip the updates that a book contains.
+            let is_late = number < book.highest_update || self.oracle.refused.contains(&(self.owner, index));
             book.highest_update = book.highest_update.max(number);
             book.valid_through = book.valid_through.filter(|last| number == last + 1).map(|_| number);
             if number <= book.snapshot && !is_late {
