@@ -64,7 +64,7 @@ const RECORDERS: [(&str, Recorder, u64); 6] = [
     ("… reading every 2 ms", Recorder::Twinfeed(&[(READ_INTERVAL, "")]), RATE),
     ("… in 40 connectors", Recorder::Twinfeed(&[("twinfeed.market.symbols.per.connection", "25")]), RATE),
     ("cryptofeed as released", Recorder::Cryptofeed("released"), 500),
-    ("cryptofeed, batched with zstd", Recorder::Cryptofeed("batched"), 4_000),
+    ("cryptofeed, batched with zstd", Recorder::Cryptofeed("batched"), 3_000),
 ];
 
 /// What a recorder's processes have used while they kept up.
