@@ -10,6 +10,9 @@ use super::{
 };
 use crate::history::{Anchor, CLOCK_TOLERANCE_MS, Hex, Intervals, RecordOrder};
 
+/// A new subscription's preamble is held back until that subscription is aligned, which takes about half of this time.
+const PREAMBLE_HELD_MS_MAX: u64 = 10_000;
+
 /// What is known about the topic.
 #[derive(Debug)]
 pub(super) struct Evidence<'a> {
@@ -61,12 +64,20 @@ struct Known {
 }
 
 impl Evidence<'_> {
+    /// Returns whether a record may belong to a preamble. The preamble that is written at a gap can have been received shortly before
+    /// that gap. Live messages arrive then too, so there only the repeat of a known record counts.
+    fn may_be_preamble(&self, fingerprint: u128, at_ms: u64) -> bool {
+        let is_repeat = self.anchors.iter().any(|(_, anchor)| anchor.is_repeated_by(Hex(fingerprint), at_ms));
+        let held_ms = if is_repeat { PREAMBLE_HELD_MS_MAX } else { 1 };
+        self.preambles.within(at_ms..at_ms.saturating_add(held_ms)).next().is_some()
+    }
+
     fn known(&self, fingerprint: u128, fetched: usize, kinds: &mut BTreeSet<Hex>) -> Known {
         let sightings = self.sightings.and_then(|all| all.get(&fingerprint)).map_or(&[][..], Vec::as_slice);
         let is_asked = |it: &&Sighting| (self.asked_ms.0..=self.asked_ms.1).contains(&it.at_ms);
         // An archive may answer beyond the period. But if the topic has more copies than the archive, the feed sends this
         // message at other times too, and those copies prove nothing.
-        let is_dated = |it: &&Sighting| !self.preambles.covers(it.at_ms..it.at_ms.saturating_add(1));
+        let is_dated = |it: &&Sighting| !self.may_be_preamble(fingerprint, it.at_ms);
         let seen = match sightings.iter().filter(is_dated).count() {
             dated if self.is_distinct || dated <= fetched => sightings.len(),
             _ => sightings.iter().filter(|it| is_asked(it) || !it.is_delivered).count(),

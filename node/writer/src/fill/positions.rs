@@ -98,8 +98,7 @@ impl SymbolPosition {
 
     /// Returns whether a later record has a message that the topic had at this position, as a preamble may.
     pub(super) fn is_repeated_by(&self, later: &Anchor) -> bool {
-        // Real repeats follow each other closely.
-        let is_original = |it: &Anchor| it.fingerprint == later.fingerprint && it.at_ms + SILENCE_MS_MIN <= later.at_ms;
+        let is_original = |it: &Anchor| it.is_repeated_by(later.fingerprint, later.at_ms);
         self.filled.contains(&later.fingerprint) || self.kinds.iter().flat_map(|it| &it.last).any(is_original)
     }
 
@@ -127,6 +126,13 @@ impl SymbolPosition {
         if !self.has_more_filled {
             self.filled.push(fingerprint);
         }
+    }
+}
+
+impl Anchor {
+    /// Returns whether a record of this time has the same message, as a preamble may. Real repeats follow each other more closely.
+    pub(super) fn is_repeated_by(&self, fingerprint: Hex, at_ms: u64) -> bool {
+        self.fingerprint == fingerprint && self.at_ms + SILENCE_MS_MIN <= at_ms
     }
 }
 

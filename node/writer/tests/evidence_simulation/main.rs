@@ -81,6 +81,7 @@ fn the_seeds_that_have_exposed_a_defect_pass() {
         (Mode::WrongClocks, 18_359, "a gap without stored positions has records within it, and two answers lack them"),
         (Mode::WrongClocks, 21_867, "a former owner's clock was behind, and was set before its last checkpoint"),
         (Mode::WrongClocks, 25_306, "the server accepts a symbol on the standby's connection before the owner's"),
+        (Mode::Greeting, 11_366, "a greeting that is received before a gap repeats the last record"),
     ] {
         let mut cluster = Cluster::new(mode, seed);
         cluster.run();
