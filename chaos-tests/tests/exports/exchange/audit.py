@@ -16,6 +16,8 @@ def bounds(period):
 
 
 def audit(exchange, file):
+    # The audit of a whole market stalls the exchange for seconds. The requests that have waited meanwhile then seem to arrive at once.
+    violations = exchange.violations[:10]
     manifest, rows = read(file)
     period = bounds(manifest)
     gaps = [(it["name"], row["state"], bounds(row)) for it in manifest["connectors"] for row in it["coverage"]]
@@ -43,7 +45,7 @@ def audit(exchange, file):
     # Only the snapshots since the last outage count.
     up_us = exchange.up_ms * 1000
     snapshots = [sum(row["kind"] == "snapshot" and row["receive_time"] >= up_us for row, _ in by_symbol[name]) for name in exchange.symbols]
-    return {**counts, "fewest_snapshots": min(snapshots), "faults": faults[:20] + exchange.violations[:10]}
+    return {**counts, "fewest_snapshots": min(snapshots), "faults": faults[:20] + violations}
 
 
 def trades_of(exchange, symbol, rows):
