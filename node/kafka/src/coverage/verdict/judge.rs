@@ -335,8 +335,9 @@ impl Judgement<'_> {
                 match row.unknown {
                     Some(UnknownReason::NotStarted) => early.push((source, periods)),
                     Some(reason) => {
-                        let can_improve = reason == UnknownReason::NotRecordedYet && stream.end_ms.is_none();
-                        let lack = lack.filter(|_| can_improve).unwrap_or(Lack::Unknown(UnknownReason::NoEvidence));
+                        let is_recent = reason == UnknownReason::NotRecordedYet && stream.end_ms.is_none();
+                        let lack = lack.filter(|_| is_recent).unwrap_or(Lack::Unknown(UnknownReason::NoEvidence));
+                        let can_improve = is_recent || source.proof.is_undecided(&(row.from_ms..row.to_ms));
                         self.explain(case, source, &periods, (lack, can_improve), &mut missing);
                     }
                     None if row.is_open => {
@@ -378,7 +379,9 @@ impl Judgement<'_> {
                 _ if is_start => (Lack::Unknown(UnknownReason::NotStarted), false),
                 (true, _) => (Lack::Unknown(UnknownReason::NotRecordedYet), true),
                 (false, true) => (Lack::NotSubscribed, is_open && has_archive && case.kind != Some(MessageKind::Books)),
-                (false, false) => (Lack::Unknown(UnknownReason::NoEvidence), false),
+                (false, false) => {
+                    (Lack::Unknown(UnknownReason::NoEvidence), holder.is_some_and(|it| it.proof.is_undecided(&period)))
+                }
             };
             self.report(case, name, period, lack, can_improve);
         }

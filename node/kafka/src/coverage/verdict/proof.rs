@@ -103,6 +103,8 @@ impl<'a> Gap<'a> {
 pub(super) struct Proof<'a> {
     pub(super) evidence: &'a StreamEvidence,
     pub(super) began_ms: u64,
+    /// The stream has yet to decide about the time after this. It is `None` for a deleted stream.
+    decided_ms: Option<u64>,
     /// The time in which every message is in the topic or in a known gap.
     accounted: Intervals,
     /// The time in which a filled gap counts, because a checkpoint names all gaps that could overlap it.
@@ -119,9 +121,13 @@ impl<'a> Proof<'a> {
     pub(super) fn new(evidence: &'a StreamEvidence, subject: &Subject, is_selective: bool, now_ms: u64) -> Self {
         let StreamEvidence { stream, coverage: Coverage { history, .. }, .. } = evidence;
         let stored = stream.stored().map(|(period, it)| (lower(it.symbols.iter().map(String::as_str)), period));
+        let credible = history.checkpoints.values().filter(|it| it.part > 0 && it.is_credible(now_ms));
+        let credible: Vec<&Checkpoint> = credible.collect();
+        let through_ms = credible.iter().filter_map(|it| it.through_ms).max();
         let mut proof = Self {
             evidence,
             began_ms: history.began_ms().unwrap_or(stream.latest.created_ms),
+            decided_ms: stream.end_ms.is_none().then_some(through_ms.unwrap_or(0)),
             accounted: history.complete(now_ms),
             fillable: Intervals::default(),
             lists: Vec::new(),
@@ -130,8 +136,6 @@ impl<'a> Proof<'a> {
             symbols: Symbols::new(),
             gaps: Vec::new(),
         };
-        let credible = history.checkpoints.values().filter(|it| it.part > 0 && it.is_credible(now_ms));
-        let credible: Vec<&Checkpoint> = credible.collect();
         proof.read_lists(&credible, subject);
         proof.accounted.extend(withdrawn_for_gaps(history.checkpoints.values(), &credible).iter());
         let lists = proof.lists.iter().map(|it| &it.0).chain(proof.stored.iter().map(|it| &it.0));
@@ -149,6 +153,12 @@ impl<'a> Proof<'a> {
             [&mut proof.accounted, &mut proof.fillable].into_iter().for_each(|it| it.remove(undescribed.clone()));
         }
         proof
+    }
+
+    /// Returns whether a later checkpoint may still prove a part of this period. That can take hours, while the feed is silent within
+    /// its idle timeout, or while its messages wait for Kafka.
+    pub(super) fn is_undecided(&self, period: &Range<u64>) -> bool {
+        self.decided_ms.is_some_and(|decided_ms| period.end > decided_ms)
     }
 
     fn read_lists(&mut self, checkpoints: &[&Checkpoint], subject: &Subject) {

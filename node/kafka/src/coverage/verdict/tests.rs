@@ -284,6 +284,21 @@ fn a_gap_is_filled_only_for_the_trades_of_the_symbols_that_it_names() {
 }
 
 #[test]
+fn waiting_may_complete_the_time_that_a_running_stream_has_not_decided_however_old_it_is() {
+    let unknown = Lack::Unknown(UnknownReason::NoEvidence);
+    let outlook = |topic: &Topic| {
+        assert_eq!(topic.trades(90_000..96_000), [(95_000..96_000, unknown, "A".into())]);
+        topic.verdict(90_000..96_000, "").unwrap().overall.can_improve()
+    };
+    // The owner writes checkpoints, but its feed is silent within the idle timeout, or its messages wait for Kafka.
+    let mut topic = Topic::default();
+    topic.due(1_000..NOW_S, "A", "").describe(1, (1_000, 1_000), "A").run(1, &[("A", 1_005..95_000)], &[]);
+    topic.change_last("at_ms", (NOW_S * 1_000).into());
+    assert!(outlook(&topic));
+    assert!(!outlook(topic.run(1, &[("A", 97_000..NOW_S)], &[])), "the stream has passed that time without evidence");
+}
+
+#[test]
 fn the_symbols_of_a_deleted_connector_are_missing_until_another_has_them_also_in_an_old_topic() {
     for is_old in [false, true] {
         let mut topic = Topic { is_old, ..Topic::default() };
