@@ -217,7 +217,7 @@ class Exchange:
         if now < self.blocked_until or used > self.limit[0] * seconds / self.limit[1]:
             status, pause = (418, BAN_S) if now < self.blocked_until else (429, seconds)
             self.blocked_until = now + pause
-            self.violations.append(f"{status} for {kind} at a weight of {used}")
+            self.violations.append(f"{status} for {kind} at a weight of {used}, at the Unix time {time.time():.1f}")
             refusal = web.HTTPTooManyRequests(headers={"Retry-After": str(pause)}, text='{"code":-1003,"msg":"Too much request weight"}')
             refusal.set_status(status)
             raise refusal
