@@ -335,9 +335,9 @@ impl Judgement<'_> {
                 match row.unknown {
                     Some(UnknownReason::NotStarted) => early.push((source, periods)),
                     Some(reason) => {
-                        let is_recent = reason == UnknownReason::NotRecordedYet && stream.end_ms.is_none();
-                        let lack = lack.filter(|_| is_recent).unwrap_or(Lack::Unknown(UnknownReason::NoEvidence));
-                        let can_improve = is_recent || source.proof.is_undecided(&(row.from_ms..row.to_ms));
+                        let is_awaited = reason == UnknownReason::NotRecordedYet && stream.end_ms.is_none();
+                        let lack = lack.filter(|_| is_awaited).unwrap_or(Lack::Unknown(UnknownReason::NoEvidence));
+                        let can_improve = is_awaited || source.proof.is_undecided(&(row.from_ms..row.to_ms));
                         self.explain(case, source, &periods, (lack, can_improve), &mut missing);
                     }
                     None if row.is_open => {
