@@ -3,10 +3,10 @@
 //!
 //! `TWINFEED_SEEDS_FROM` and `TWINFEED_SEEDS` select the schedules of the long test.
 
-use std::{fs, process::Command};
+use std::{fs, process::Command, time::Duration};
 
 use rand::{SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
-use twinfeed_chaos::harness::build_shim;
+use twinfeed_chaos::harness::{build_shim, sleep_for};
 
 use super::{
     schedule::{CLOCK_SHIM, EVENTS, Event, Run, shift_s},
@@ -55,6 +55,23 @@ fn listings_and_delistings_spoil_no_window_and_a_deleted_connector_gives_no_fals
     let [trades, books] = ["trades", "books"].map(|kind| run.checker().check(&window, None, Some(kind)));
     assert!(trades.faults.is_empty(), "{:?} {}", trades.faults, trades.printed);
     assert!(books.faults.is_empty() && !books.is_complete, "{:?} {}", books.faults, books.printed);
+}
+
+#[test]
+#[ignore = "runs in `./dev test ci`"]
+fn a_window_that_only_headers_show_stays_complete_while_a_delisting_changes_its_connectors() {
+    let mut run = Run::start("binance", StdRng::seed_from_u64(0), true, &[]);
+    // The owners have written a checkpoint at their start, and write the next checkpoint a minute later.
+    let window = run.from_ms + 2_000..run.from_ms + 4_000;
+    sleep_for(Duration::from_secs(4));
+    run.cluster.wait_until("a complete window", || run.checker().check(&window, None, None).is_complete);
+    run.delist(None);
+    // This time includes a refresh of the list, and the start of the new subscriptions.
+    let until_ms = now_ms() + 12_000;
+    while now_ms() < until_ms {
+        let checked = run.checker().check(&window, None, None);
+        assert!(checked.is_complete && checked.faults.is_empty(), "{:?} {}", checked.faults, checked.printed);
+    }
 }
 
 #[test]

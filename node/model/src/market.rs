@@ -194,7 +194,6 @@ impl Market {
                 from_ms: change.at_ms,
                 through_ms: through_ms.max(change.at_ms),
                 definitions: definitions.clone(),
-                revisions: BTreeMap::new(),
             };
             if let Some(changed) = list.definitions.get_mut(&change.definition) {
                 changed.added.clone_from(&change.added);

@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 pub use clock::KafkaTime;
 pub use description::Description;
-pub use due::{DueList, DueSymbols, LISTING_MS_MAX};
+pub use due::{DueList, DueSymbols, LISTING_MS_MAX, MarketRevisions};
 pub use lists::{ListPeriods, SymbolList};
 pub use recorder::Receipt;
 pub(crate) use records::POSITIONS_KEY;
@@ -61,7 +61,7 @@ impl History {
             HistoryRecord::Checkpoint(it) => drop(self.checkpoints.insert((it.epoch, it.part), *it)),
             HistoryRecord::Gap(gap) => drop(self.gaps.insert(key.to_owned(), *gap)),
             HistoryRecord::Positions(positions) => drop(self.positions.insert(key.to_owned(), positions)),
-            HistoryRecord::Description(_) | HistoryRecord::Due(_) => {}
+            HistoryRecord::Description(_) | HistoryRecord::Due(_) | HistoryRecord::Revisions(_) => {}
         }
     }
 

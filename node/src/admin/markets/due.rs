@@ -8,6 +8,7 @@ use twinfeed_cluster::control::State;
 use twinfeed_kafka::{checkpoints, kafka};
 use twinfeed_model::market::Market;
 use twinfeed_runtime::clock::wall_ms;
+use twinfeed_writer::history::MarketRevisions;
 
 use crate::admin::Admin;
 
@@ -86,7 +87,7 @@ impl Admin {
     }
 }
 
-/// Writes a market's lists that Kafka may lack. Also returns Kafka's time.
+/// Writes a market's lists that Kafka may lack, and its connectors' revisions. Also returns Kafka's time.
 async fn record(
     options: &kafka::Options,
     state: &State,
@@ -100,18 +101,22 @@ async fn record(
     if known.rewritten.elapsed() >= REWRITE_EVERY {
         (known.from_ms, known.rewritten) = (0, now);
     }
-    let mut lists = market.due_lists(state.cluster_id(), name, known.from_ms, through_ms);
-    if let Some(present) = lists.first_mut().filter(|_| !market.definitions.is_empty()) {
-        let connectors = market.definitions.keys().flat_map(|definition| state.derived(definition));
-        present.revisions = connectors.map(|connector| (connector.name.clone(), connector.revision)).collect();
-    }
+    let lists = market.due_lists(state.cluster_id(), name, known.from_ms, through_ms);
     let symbols: usize = market.definitions.values().map(|definition| definition.symbols.len()).sum();
     let renewal = RENEWAL_PER_SYMBOL.saturating_mul(symbols as u32).clamp(RENEWAL_MIN, RENEWAL_MAX);
     (known.attempted_ms, known.due) = (market.changed_ms(), now + renewal);
     if lists.is_empty() {
         return Some((known, None));
     }
-    let entries = lists.into_iter().rev().map(|list| Arc::new(list).entry()).collect();
+    let connectors = market.definitions.keys().flat_map(|definition| state.derived(definition));
+    let revisions = MarketRevisions {
+        cluster: state.cluster_id().0.clone(),
+        market: name.to_owned(),
+        through_ms,
+        connectors: connectors.map(|connector| (connector.name.clone(), connector.revision)).collect(),
+    };
+    let revisions = (!revisions.connectors.is_empty()).then(|| Arc::new(revisions).entry());
+    let entries = revisions.into_iter().chain(lists.into_iter().rev().map(|list| Arc::new(list).entry())).collect();
     // The connectors' status names a checkpoint topic that refuses writes.
     let Ok(written) = checkpoints::record(options, checkpoints::market_id(&options.cluster, name), entries).await
     else {

@@ -1,9 +1,10 @@
-//! The record in which the leader says which symbols a market was to record in a period (docs/contributing/checkpoints.md). Persisted: never
-//! rename a field.
+//! The records in which the leader says which symbols a market was to record in a period, and which revisions its connectors had
+//! (docs/contributing/checkpoints.md). Persisted: never rename a field.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{HistoryEntry, HistoryRecord};
 
@@ -24,9 +25,6 @@ pub struct DueList {
     pub from_ms: u64,
     pub through_ms: u64,
     pub definitions: BTreeMap<String, DueSymbols>,
-    /// The revision that each connector had at `through_ms`. It is left out once another list has followed.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub revisions: BTreeMap<String, u64>,
 }
 
 /// The symbols of one definition.
@@ -45,5 +43,25 @@ pub struct DueSymbols {
 impl DueList {
     pub fn entry(self: Arc<Self>) -> HistoryEntry {
         HistoryEntry { key: format!("due/{}/{}", self.origin, self.from_ms), value: Some(HistoryRecord::Due(self)) }
+    }
+}
+
+/// The revisions that a market's connectors still had at a time.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MarketRevisions {
+    pub cluster: String,
+    pub market: String,
+    /// The leader advances this time while the revisions last.
+    pub through_ms: u64,
+    pub connectors: BTreeMap<String, u64>,
+}
+
+impl MarketRevisions {
+    /// Each set of revisions has its own key, so a changed connector does not erase how long its former revision has lasted.
+    pub fn entry(self: Arc<Self>) -> HistoryEntry {
+        let lines: String = self.connectors.iter().map(|(name, revision)| format!("{name} {revision}\n")).collect();
+        let key = format!("revisions/{:016x}", xxh3_64(lines.as_bytes()));
+        HistoryEntry { key, value: Some(HistoryRecord::Revisions(self)) }
     }
 }

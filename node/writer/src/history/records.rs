@@ -9,7 +9,7 @@ use std::{
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-use super::{Description, DueList, ListPeriods};
+use super::{Description, DueList, ListPeriods, MarketRevisions};
 use crate::{
     completeness::{GapCause, ReportedGap},
     intervals::Intervals,
@@ -30,6 +30,7 @@ pub enum HistoryRecord {
     Positions(Arc<Positions>),
     Description(Arc<Description>),
     Due(Arc<DueList>),
+    Revisions(Arc<MarketRevisions>),
 }
 
 /// A record to write. Its key is unique within the stream, and without a value it removes that key.
@@ -50,6 +51,7 @@ impl HistoryRecord {
             POSITIONS_KEY => serde_json::from_slice(value).map(Self::Positions),
             "description" => serde_json::from_slice(value).map(Self::Description),
             "due" => serde_json::from_slice(value).map(Self::Due),
+            "revisions" => serde_json::from_slice(value).map(Self::Revisions),
             _ => return None,
         })
     }
@@ -61,6 +63,7 @@ impl HistoryRecord {
             Self::Positions(positions) => serde_json::to_vec(positions),
             Self::Description(description) => serde_json::to_vec(description),
             Self::Due(list) => serde_json::to_vec(list),
+            Self::Revisions(revisions) => serde_json::to_vec(revisions),
         }
         .expect("a record holds only numbers and texts")
     }
@@ -420,12 +423,15 @@ mod tests {
             description,
             r#""due_since_ms":4,"archive_age_ms":9,"writes_all":true,"counts_by_one":true,"update_start":["/U",0],"book_number_field":"/n""#,
         );
-        let due = r#"{"cluster":"x","market":"c","since_ms":4,"origin":2,"from_ms":6,"through_ms":90,"definitions":{"c":{"symbols":["A","B"],"added":["B"],"delisted":["C"]}},"revisions":{"c-1":3}}"#;
+        let due = r#"{"cluster":"x","market":"c","since_ms":4,"origin":2,"from_ms":6,"through_ms":90,"definitions":{"c":{"symbols":["A","B"],"added":["B"],"delisted":["C"]}}}"#;
+        let revisions = r#"{"cluster":"x","market":"c","through_ms":90,"connectors":{"c-1":3}}"#;
+        let revisions_key = format!("revisions/{:016x}", xxhash_rust::xxh3::xxh3_64(b"c-1 3\n"));
         for (key, text) in [
             ("checkpoint/7/1", &*with_lists),
             ("gap/20-30/missing_numbers", &with_listed),
             ("description/3", &of_market),
             ("due/2/6", due),
+            (&revisions_key, revisions),
             ("checkpoint/7/1", checkpoint),
             ("gap/20-30/missing_numbers", gap),
             ("positions", positions),
@@ -439,6 +445,7 @@ mod tests {
                 HistoryRecord::Positions(_) => assert_eq!(POSITIONS_KEY, key),
                 HistoryRecord::Description(description) => assert_eq!(description.entry().key, key),
                 HistoryRecord::Due(list) => assert_eq!(list.entry().key, key),
+                HistoryRecord::Revisions(revisions) => assert_eq!(revisions.entry().key, key),
             }
         }
         assert!(HistoryRecord::parse("later/1", b"?").is_none());

@@ -1,4 +1,4 @@
-//! The content of checkpoint topics: the streams with their descriptions and histories, and the markets' lists.
+//! The content of checkpoint topics: the streams with their descriptions and histories, and the markets' lists and revisions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,7 +6,9 @@ use std::{
     sync::Arc,
 };
 
-use twinfeed_writer::history::{Checkpoint, Description, DueList, History, HistoryRecord, LISTING_MS_MAX};
+use twinfeed_writer::history::{
+    Checkpoint, Description, DueList, History, HistoryRecord, LISTING_MS_MAX, MarketRevisions,
+};
 
 use super::MessageKind;
 
@@ -69,6 +71,12 @@ impl Catalog {
     pub(super) fn due_lists(&self) -> impl Iterator<Item = Arc<DueList>> {
         let records = self.values.keys().flat_map(|id| self.records(*id, "due/"));
         records.filter_map(|record| if let HistoryRecord::Due(list) = record { Some(list) } else { None })
+    }
+
+    pub(super) fn market_revisions(&self) -> impl Iterator<Item = Arc<MarketRevisions>> {
+        let records = self.values.keys().flat_map(|id| self.records(*id, "revisions/"));
+        records
+            .filter_map(|record| if let HistoryRecord::Revisions(revisions) = record { Some(revisions) } else { None })
     }
 
     /// Returns all streams, ordered by the names of their connectors and then by their creation.

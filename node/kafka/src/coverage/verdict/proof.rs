@@ -198,8 +198,8 @@ impl<'a> Proof<'a> {
     fn unchanged_until_ms(&self, revision: Option<u64>, checkpoints: &[&Checkpoint], subject: &Subject) -> u64 {
         let name = &self.evidence.stream.latest.connector;
         let of_owners = checkpoints.iter().filter(|it| it.revision == revision).map(|it| written_ms(it));
-        let lists = subject.lists.iter().filter(|list| list.revisions.get(name).copied() == revision);
-        of_owners.chain(lists.map(|list| list.through_ms)).max().unwrap_or(0)
+        let of_leaders = subject.revisions.iter().filter(|it| it.connectors.get(name).copied() == revision);
+        of_owners.chain(of_leaders.map(|it| it.through_ms)).max().unwrap_or(0)
     }
 
     /// Returns the silence with which a deleted stream has ended, while its connection still answered.
