@@ -472,6 +472,13 @@ impl WriterStream {
             let before = own.or_else(|| stored.clone().filter(is_before).map(|positions| (positions, false)));
             recorder.gaps.inherit(gap.clone(), before, is_stored);
         }
+        // A verdict counts a gap whose own record is lost as open, so that gap must be filled again. The fill of a gap that
+        // begins earlier would not close it.
+        for listed in history.checkpoints.values().flat_map(|it| &it.gaps) {
+            if !recorder.gaps.iter().any(|(_, gap)| listed.is(&gap.record) && gap.record.from_ms == listed.from_ms) {
+                recorder.gaps.inherit(listed.record(), None, false);
+            }
+        }
         if self.filler.is_some() {
             recorder.list_former_symbols(&history, &self.list);
         }

@@ -95,6 +95,19 @@ fn every_gap_is_filled_once_the_archive_behaves() {
 }
 
 #[test]
+fn the_next_owner_fills_a_gap_again_whose_record_is_lost() {
+    // With the seed 1,916, the headers list two adjacent gaps as one gap.
+    for seed in seeds().step_by(4).chain([1_916]) {
+        let mut cluster = Cluster::new(Mode::Recovering, seed);
+        cluster.run();
+        cluster.kafka.checkpoints.retain(|entry| !entry.key.starts_with("gap/"));
+        cluster.restart_all(300);
+        cluster.settle();
+        assert_eq!(cluster.oracle.violations.first(), None, "seed {seed}");
+    }
+}
+
+#[test]
 fn overlapping_pages_and_long_runs_of_one_time_keep_no_gap_open() {
     run(Mode::Overlapping, "overlapping");
 }

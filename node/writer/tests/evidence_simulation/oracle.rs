@@ -232,6 +232,10 @@ impl Cluster {
         if let Some((gap, _)) = history.gaps().find(|(gap, _)| is_due(gap)) {
             return Some(format!("a gap stays open: {} from {} ms", gap.problem, gap.from_ms.saturating_sub(START_MS)));
         }
+        let mut listed = history.checkpoints.values().flat_map(|it| &it.gaps);
+        if let Some(gap) = listed.find(|listed| !history.gaps().any(|(gap, _)| listed.is(gap))) {
+            return Some(format!("a checkpoint lists a gap that has no record: {gap:?}"));
+        }
         let (mut known, faults_ms) = (history.complete(START_MS + self.now_ms), START_MS + faults_ms);
         known.extend(history.gaps().map(|(gap, _)| gap.period()));
         if known.iter().next_back().is_none_or(|last| last.end < faults_ms) {

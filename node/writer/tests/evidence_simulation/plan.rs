@@ -252,6 +252,11 @@ impl Cluster {
             let pause_ms = pause_ms + self.prng.below(3_000) as u64;
             self.run_ms(pause_ms);
         }
+        self.settle();
+    }
+
+    /// Lets the fills end, and judges the result.
+    pub(crate) fn settle(&mut self) {
         self.note(|| "the faults are over".to_owned());
         self.archive.behaves = self.plan.mode.fills_all();
         let faults_ms = self.now_ms;
