@@ -66,12 +66,14 @@ fn a_window_that_only_headers_show_stays_complete_while_a_delisting_changes_its_
     sleep_for(Duration::from_secs(4));
     run.cluster.wait_until("a complete window", || run.checker().check(&window, None, None).is_complete);
     run.delist(None);
-    // This time includes a refresh of the list, and the start of the new subscriptions.
-    let until_ms = now_ms() + 12_000;
-    while now_ms() < until_ms {
+    // The time after the change includes the leader's next record, and the start of the new subscriptions.
+    let mut changed_ms = None;
+    run.cluster.wait_until("the connectors' change", || {
         let checked = run.checker().check(&window, None, None);
         assert!(checked.is_complete && checked.faults.is_empty(), "{:?} {}", checked.faults, checked.printed);
-    }
+        changed_ms = changed_ms.or_else(|| run.has_listed_symbols().then(now_ms));
+        changed_ms.is_some_and(|changed_ms| now_ms() > changed_ms + 7_000)
+    });
 }
 
 #[test]

@@ -193,20 +193,24 @@ impl Run {
         listed
     }
 
+    /// Returns whether the connectors have exactly the exchange's symbols.
+    pub(super) fn has_listed_symbols(&self) -> bool {
+        let connectors: Value = serde_json::from_str(&self.wsctl("connector ls -o json")).unwrap();
+        let connectors = connectors["items"].as_array().unwrap();
+        self.definitions().iter().all(|definition| {
+            let own = connectors.iter().filter(|it| definition["connectors"].as_array().unwrap().contains(&it["name"]));
+            let mut placed =
+                Vec::from_iter(own.flat_map(|it| it["config"]["twinfeed.symbols"].as_str().unwrap().split(',')));
+            placed.sort_unstable();
+            placed == self.listed()
+        })
+    }
+
     /// Waits until the connectors have exactly the exchange's symbols, and are redundant.
     pub(super) fn settle(&self) {
         self.cluster.wait_until("the exchange's list", || {
             sleep_for(Duration::from_millis(500));
-            let connectors: Value = serde_json::from_str(&self.wsctl("connector ls -o json")).unwrap();
-            let connectors = connectors["items"].as_array().unwrap();
-            self.definitions().iter().all(|definition| {
-                let own =
-                    connectors.iter().filter(|it| definition["connectors"].as_array().unwrap().contains(&it["name"]));
-                let mut placed =
-                    Vec::from_iter(own.flat_map(|it| it["config"]["twinfeed.symbols"].as_str().unwrap().split(',')));
-                placed.sort_unstable();
-                placed == self.listed()
-            })
+            self.has_listed_symbols()
         });
         wait_redundant(&self.cluster, "");
     }
