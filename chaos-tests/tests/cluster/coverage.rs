@@ -2,6 +2,7 @@
 
 use std::{
     net::Ipv4Addr,
+    process::Command,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
@@ -14,7 +15,7 @@ use rdkafka::{
 use serde_json::Value;
 use twinfeed_chaos::{
     broker::Broker,
-    harness::{Cluster, Feed, FeedOptions, wait_for},
+    harness::{Cluster, Feed, FeedOptions, binary, wait_for},
     testing::{TestCluster, unique},
 };
 
@@ -94,6 +95,12 @@ fn start_stream(cluster: &Cluster, topic: &str, repeats: f64, keys: &[(&'static 
     feed
 }
 
+#[track_caller]
+fn run(cluster: &Cluster, arguments: &str) {
+    let (code, text) = cluster.wsctl("n1", None, arguments).unwrap();
+    assert_eq!(code, 0, "{arguments}: {text}");
+}
+
 fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
 }
@@ -147,10 +154,6 @@ fn a_gap_is_flagged_in_every_partition_and_is_still_known_after_the_loss_of_ever
     let _feed = start_stream(&old, &topic, 0.3, &keys);
     assert_eq!(wait_complete(&old), (0, Vec::new()));
 
-    let run = |cluster: &Cluster, arguments: &str| {
-        let (code, text) = cluster.wsctl("n1", None, arguments).unwrap();
-        assert_eq!(code, 0, "{arguments}: {text}");
-    };
     let pause = |cluster: &Cluster| {
         cluster.admin.pause(NAME).unwrap();
         run(cluster, &format!("wait connector/{NAME} --for=state=PAUSED"));
@@ -175,6 +178,35 @@ fn a_gap_is_flagged_in_every_partition_and_is_still_known_after_the_loss_of_ever
     }
     pause(&new);
     check_records(&topic, &gaps[0]);
+}
+
+#[test]
+fn a_connector_that_is_restored_into_new_nodes_is_exported_although_a_later_connector_had_its_name() {
+    let mut old = start_node();
+    let topic = unique("coverage-restored");
+    let _feed = start_stream(&old, &topic, 0.0, &[]);
+    wait_complete(&old);
+    let backup = old.dir().join("backup").display().to_string();
+    run(&old, &format!("cluster backup {backup}"));
+    // The old cluster's revisions pass those that a new cluster begins with.
+    for number in 0..10 {
+        run(&old, &format!("connector set {NAME} twinfeed.websocket.pong.timeout.ms={}", 20_000 + number));
+    }
+    run(&old, &format!("connector delete {NAME} --yes"));
+    let _later_feed = start_stream(&old, &topic, 0.0, &[]);
+    wait_complete(&old);
+    old.kill("n1").unwrap();
+
+    let new = start_node();
+    run(&new, &format!("cluster restore {backup} --yes"));
+    let (bootstrap, cluster_id) = (new.bootstrap(), new.admin.status().unwrap().cluster_id);
+    let arguments =
+        format!("export {NAME} --bootstrap {bootstrap} --cluster {cluster_id} --from 3s --to 2s --wait 0s -o -");
+    let is_complete = || {
+        let output = Command::new(binary("twinfeed").unwrap()).args(arguments.split(' ')).output().unwrap();
+        (output.status.success() && !output.stdout.is_empty()).then_some(())
+    };
+    wait_for("a complete export", TIMEOUT, is_complete).map_err(|error| new.explain(error)).unwrap();
 }
 
 #[test]

@@ -140,7 +140,8 @@ fn stream(
     let calendar = settings.spec.records.calendar().map(Arc::new);
     let target =
         kafka::Target { dated: calendar.is_some().then(Arc::default), ..kafka::Target::of(&settings, stream.0) };
-    let description = describe(state.cluster_id(), connector, state.market_of(connector), &settings);
+    let mut description = describe(state.cluster_id(), connector, state.market_of(connector), &settings);
+    description.revision = state.recorded_revision(connector);
     let recipe = conversion_config_of(&settings);
     let ConnectorSettings { spec, options, policy } = settings;
     let location = kafka::StreamLocation::of(&spec, policy, stream.0, connector.created_at_ms);

@@ -71,6 +71,11 @@ pub struct StreamConfig {
 }
 
 impl StreamConfig {
+    /// Returns the revision as the checkpoint topic names it. It differs from the report's in a restored cluster.
+    pub(crate) fn recorded_revision(&self) -> u64 {
+        self.description.as_ref().map_or(self.revision, |description| description.revision)
+    }
+
     /// Returns whether a record may have come from the archive. A fetched snapshot has no subscription either.
     pub(crate) fn may_be_filled(&self, record: &OutRecord) -> bool {
         let is_archived = |rules: &ArchiveRules| {

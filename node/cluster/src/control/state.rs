@@ -64,6 +64,9 @@ pub struct State {
     /// Empty before cluster version 5.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     markets: BTreeMap<String, Arc<Market>>,
+    /// The epoch floor with which this cluster has taken the id of a backup. `None` before cluster version 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored_floor: Option<Epoch>,
     requests: Requests,
 }
 
@@ -93,6 +96,7 @@ impl Default for State {
             tokens: Tokens::default(),
             schemas: BTreeMap::new(),
             markets: BTreeMap::new(),
+            restored_floor: None,
             requests: Requests::default(),
         }
     }

@@ -4,6 +4,7 @@
 
 use twinfeed_model::{
     connector::{Assignment, TargetState},
+    restore::RestoreBatch,
     version::SupportedVersions,
 };
 
@@ -94,6 +95,26 @@ fn every_epoch_is_above_the_floor_and_a_raised_floor_moves_those_that_follow() {
     assert_eq!(epoch(&state), (Epoch(106), Epoch(107)), "the running writer is not affected");
     apply(&mut state, 9, Command::NewEpoch { writer: WriterId("c".to_owned()), expected_epoch: Epoch(107) });
     assert_eq!(assignment(&state).epoch, Epoch(509));
+}
+
+#[test]
+fn recorded_revisions_follow_the_former_clusters_and_a_further_restore_keeps_them() {
+    let former = founded();
+    let restore = |floor| {
+        let (cluster_id, connectors) = (former.cluster_id().clone(), former.saved_connectors());
+        Command::Restore(RestoreBatch { cluster_id, epoch_floor: Epoch(floor), connectors, ..RestoreBatch::default() })
+    };
+    // A member of version 4 would drop the field from its snapshots.
+    for (version, expected) in [(4, 2), (5, 1_002)] {
+        let mut state = State::default();
+        let (id, name) = (ClusterId("new".to_owned()), "x".to_owned());
+        apply(&mut state, 1, Command::InitCluster { id, name, version, epoch_floor: Epoch(0) });
+        for (log_index, floor) in [(2, 1_000), (3, 5_000)] {
+            assert_eq!(apply(&mut state, log_index, restore(floor)), Outcome::Done { revision: log_index });
+            state = State::from_json(&state.to_json()).unwrap();
+            assert_eq!(state.recorded_revision(&state.connectors()["c"]), expected);
+        }
+    }
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Records in the checkpoint topic which symbols each market is to record (docs/contributing/checkpoints.md). Only the leader does so.
+//! Records in the checkpoint topic which symbols each market is to record, and which revisions its connectors have
+//! (docs/contributing/checkpoints.md). Only the leader does so.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -113,7 +114,7 @@ async fn record(
         cluster: state.cluster_id().0.clone(),
         market: name.to_owned(),
         through_ms,
-        connectors: connectors.map(|connector| (connector.name.clone(), connector.revision)).collect(),
+        connectors: connectors.map(|connector| (connector.name.clone(), state.recorded_revision(connector))).collect(),
     };
     let revisions = (!revisions.connectors.is_empty()).then(|| Arc::new(revisions).entry());
     let entries = revisions.into_iter().chain(lists.into_iter().rev().map(|list| Arc::new(list).entry())).collect();

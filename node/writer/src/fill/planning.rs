@@ -166,7 +166,10 @@ impl Filler {
         let done: BTreeSet<Symbol> = gap.verified.union(&gap.unconfirmed).cloned().collect();
         let scope = self.scope(gap);
         let listed = listed(gap, context);
-        if self.rules.addressing == Addressing::Numbers && scope.is_none() && gap.revision == context.config.revision {
+        if self.rules.addressing == Addressing::Numbers
+            && scope.is_none()
+            && gap.revision == context.config.recorded_revision()
+        {
             let unwanted = &done | &self.other_channels(job, &listed);
             let others = job.adds_channels_but.take();
             job.adds_channels_but = Some(others.map_or(unwanted.clone(), |others| &others & &unwanted));
@@ -218,7 +221,7 @@ impl Filler {
             let bounds = Bounds::of(record);
             let takes_new = self.rules.addressing == Addressing::Numbers
                 && record.verified.union(&record.unconfirmed).next().is_some()
-                && record.revision == context.config.revision
+                && record.revision == context.config.recorded_revision()
                 && self.scope(record).is_none();
             let channels = self.tracker.latest.symbols.keys().filter(|it| takes_new && !record.verified.contains(*it));
             let has_record = |symbol: &&Symbol| {

@@ -188,7 +188,7 @@ impl WriterStream {
     pub(super) fn record_gaps(&mut self) {
         let StreamPhase::Owner(owner) = &mut self.phase else { return };
         for mut gap in self.reporter.take_new_gaps() {
-            gap.revision = self.settings.revision;
+            gap.revision = self.settings.recorded_revision();
             gap.has_books = self.settings.books.is_some();
             if gap.symbols.is_empty() && gap.numbers.is_empty() && self.settings.archive.is_some() {
                 gap.listed = owner.recorder.lists.during(&gap.period()).chain(self.settings.symbols.clone()).collect();
@@ -337,7 +337,7 @@ impl WriterStream {
         part.venue_ahead_ms = part.venue_ahead_ms.max(self.lag.take_ahead_ms_max());
         let former_offsets = part.end_offsets.clone();
         let mut checkpoint = Checkpoint {
-            revision: Some(self.settings.revision),
+            revision: Some(self.settings.recorded_revision()),
             at_ms: now.wall_ms(),
             clock_ahead_ms: self.reporter.clock.ahead_ms(now),
             through_ms,

@@ -8,6 +8,7 @@ use twinfeed_model::{
     ids::{ClusterId, WriterId},
     restore::{RestoreBatch, RunsOn, SavedConnector},
     task::TaskLayout,
+    version::MARKETS_VERSION,
 };
 
 use super::{Stamp, State, check_text, refused, tasks::check_layout};
@@ -39,6 +40,13 @@ impl State {
         ))
     }
 
+    /// Returns a connector's revision as the checkpoint topic names it. Revisions are log indexes, and a cluster that replaces
+    /// another starts with a new log. Its revisions must still follow those that the former cluster has recorded.
+    #[doc(hidden)]
+    pub fn recorded_revision(&self, connector: &Connector) -> u64 {
+        self.restored_floor.unwrap_or_default().0.saturating_add(connector.revision)
+    }
+
     /// Applies a batch completely or not at all.
     pub(super) fn restore(&mut self, stamp: Stamp, batch: &RestoreBatch) -> Outcome {
         match self.clone().restored(stamp, batch) {
@@ -53,8 +61,11 @@ impl State {
         if batch.epoch_floor > EPOCH_FLOOR_MAX {
             return Err(refused(format!("no epoch would be left above {}", batch.epoch_floor)));
         }
-        self.cluster_id = batch.cluster_id.clone();
         self.epoch_floor = self.epoch_floor.max(batch.epoch_floor);
+        if self.cluster_id != batch.cluster_id && self.cluster_version >= MARKETS_VERSION {
+            self.restored_floor = Some(self.epoch_floor);
+        }
+        self.cluster_id = batch.cluster_id.clone();
         for saved in &batch.connectors {
             if !self.connectors.contains_key(&saved.name) {
                 self.restore_connector(stamp, saved)?;

@@ -198,7 +198,7 @@ impl<'a> Proof<'a> {
     fn unchanged_until_ms(&self, revision: Option<u64>, checkpoints: &[&Checkpoint], subject: &Subject) -> u64 {
         let name = &self.evidence.stream.latest.connector;
         let of_owners = checkpoints.iter().filter(|it| it.revision == revision).map(|it| written_ms(it));
-        let of_leaders = subject.revisions.iter().filter(|it| it.connectors.get(name).copied() == revision);
+        let of_leaders = subject.market_revisions.iter().filter(|it| it.connectors.get(name).copied() == revision);
         of_owners.chain(of_leaders.map(|it| it.through_ms)).max().unwrap_or(0)
     }
 

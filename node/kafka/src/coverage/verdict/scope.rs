@@ -33,7 +33,7 @@ pub(super) struct Subject {
     /// From this time on, only those lists say what was due.
     pub(super) listed_since_ms: u64,
     /// How long the revisions of its market's connectors are known to have lasted.
-    pub(super) revisions: Vec<Arc<MarketRevisions>>,
+    pub(super) market_revisions: Vec<Arc<MarketRevisions>>,
     pub(super) streams: Vec<RecordedStream>,
 }
 
@@ -105,7 +105,7 @@ impl Scope {
     pub fn named(catalog: &Catalog, names: &[String], may_see: impl Fn(&str) -> bool) -> Result<Self, ScopeError> {
         let (streams, mut lists) = (catalog.streams(), Vec::from_iter(catalog.due_lists()));
         lists.sort_by_key(|list| list.from_ms);
-        let revisions = Vec::from_iter(catalog.market_revisions());
+        let market_revisions = Vec::from_iter(catalog.market_revisions());
         let mut subjects: BTreeMap<(Level, &str, &str), Selection<'_>> = BTreeMap::new();
         let of_lists = lists.iter().flat_map(|list| {
             list.definitions.keys().map(|definition| (&*list.cluster, Some((&*list.market, &**definition)), ""))
@@ -148,7 +148,8 @@ impl Scope {
             let described = streams.iter().flat_map(|it| &it.revisions).filter_map(|it| it.due_since_ms);
             let since_ms = described.chain(lists.iter().map(|list| list.since_ms)).min();
             let listed_since_ms = since_ms.filter(|_| level != Level::Connector).unwrap_or(u64::MAX);
-            let revisions = revisions.iter().filter(|it| it.cluster == cluster && Some(&*it.market) == market);
+            let own_revisions =
+                market_revisions.iter().filter(|it| it.cluster == cluster && Some(&*it.market) == market);
             Subject {
                 name: name.to_owned(),
                 level,
@@ -156,7 +157,7 @@ impl Scope {
                 asked,
                 lists,
                 listed_since_ms,
-                revisions: revisions.cloned().collect(),
+                market_revisions: own_revisions.cloned().collect(),
                 streams,
             }
         });
