@@ -107,11 +107,13 @@ impl Bounds {
     }
 
     pub(super) fn including(self, other: Self) -> Self {
+        // If only one gap's start is exact, that start is still an upper bound.
+        let starts = [self.after_record.xor(other.after_record), self.begun_by_record, other.begun_by_record];
         Self {
             from_ms: self.from_ms.min(other.from_ms),
             to_ms: self.to_ms.max(other.to_ms),
             after_record: self.after_record.min(other.after_record),
-            begun_by_record: self.begun_by_record.into_iter().chain(other.begun_by_record).min(),
+            begun_by_record: starts.into_iter().flatten().min(),
             ends_after_record: self.ends_after_record.max(other.ends_after_record),
         }
     }
@@ -241,5 +243,22 @@ fn catch_up(tracker: &mut Tracker, record: &TopicRecord<'_>) {
     }
     if is_unchanged {
         tracker.note(record, false);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_record_does_not_precede_joined_gaps_whatever_its_time() {
+        let by_time = GapRecord::new(1_000, 3_000, GapCause::NotSubscribed);
+        let exact = GapRecord { after_record: Some((2, 5)), ..GapRecord::new(2_000, 4_000, GapCause::NotSubscribed) };
+        let mut absorbed = by_time.clone();
+        assert!(absorbed.absorb(&exact));
+        let included = Bounds::of(&by_time).including(Bounds::of(&exact));
+        // A clock that is behind has dated the second record before both gaps.
+        let preceding = |bounds: Bounds| [(2, 5), (2, 6)].map(|order| bounds.follows(500, order));
+        assert_eq!([included, Bounds::of(&absorbed)].map(preceding), [[true, false]; 2]);
     }
 }

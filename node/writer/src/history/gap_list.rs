@@ -58,8 +58,10 @@ impl GapRecord {
         self.from_ms = self.from_ms.min(next.from_ms);
         self.to_ms = self.to_ms.max(next.to_ms);
         let last = self.after_record.max(self.ends_after_record).max(next.after_record).max(next.ends_after_record);
+        // If only one report's start is exact, that start is still an upper bound.
+        let starts = [self.after_record.xor(next.after_record), self.begun_by_record, next.begun_by_record];
         self.after_record = self.after_record.min(next.after_record);
-        self.begun_by_record = self.begun_by_record.into_iter().chain(next.begun_by_record).min();
+        self.begun_by_record = starts.into_iter().flatten().min();
         self.ends_after_record = last.filter(|_| last != self.after_record);
         self.books_valid_ms = None;
         true

@@ -474,9 +474,11 @@ impl WriterStream {
         }
         // A verdict counts a gap whose own record is lost as open, so that gap must be filled again. The fill of a gap that
         // begins earlier would not close it.
-        for listed in history.checkpoints.values().flat_map(|it| &it.gaps) {
+        let earlier = history.checkpoints.values().filter(|it| it.epoch < epoch.0);
+        for (listed_by, listed) in earlier.flat_map(|it| it.gaps.iter().map(|gap| (it.epoch, gap))) {
             if !recorder.gaps.iter().any(|(_, gap)| listed.is(&gap.record) && gap.record.from_ms == listed.from_ms) {
-                recorder.gaps.inherit(listed.record(), None, false);
+                let begun_by_record = Some((listed_by, u64::MAX));
+                recorder.gaps.inherit(GapRecord { begun_by_record, ..listed.record() }, None, false);
             }
         }
         if self.filler.is_some() {

@@ -97,13 +97,14 @@ fn every_gap_is_filled_once_the_archive_behaves() {
 #[test]
 fn the_next_owner_fills_a_gap_again_whose_record_is_lost() {
     // With the seed 1,916, the headers list two adjacent gaps as one gap.
-    for seed in seeds().step_by(4).chain([1_916]) {
-        let mut cluster = Cluster::new(Mode::Recovering, seed);
+    let runs = seeds().step_by(4).flat_map(|seed| [(Mode::Recovering, seed), (Mode::WrongClocks, seed)]);
+    for (mode, seed) in runs.chain([(Mode::Recovering, 1_916)]) {
+        let mut cluster = Cluster::new(mode, seed);
         cluster.run();
         cluster.kafka.checkpoints.retain(|entry| !entry.key.starts_with("gap/"));
         cluster.restart_all(300);
         cluster.settle();
-        assert_eq!(cluster.oracle.violations.first(), None, "seed {seed}");
+        assert_eq!(cluster.oracle.violations.first(), None, "{mode:?}, seed {seed}");
     }
 }
 
