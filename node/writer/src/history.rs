@@ -90,6 +90,18 @@ impl History {
         self.gaps.values().map(|gap| (gap, true)).chain(unrecorded.map(|gap| (gap, false)))
     }
 
+    /// Places a gap that has no record among the stream's records, by the epochs that list it. Otherwise only times would say which
+    /// records precede and follow the gap, and a wrong clock may have dated them.
+    pub(crate) fn placed(&self, gap: GapRecord) -> GapRecord {
+        let contains = |it: &ListedGap| it.cause == gap.cause && it.from_ms <= gap.from_ms && gap.to_ms <= it.to_ms;
+        let epochs = self.checkpoints.values().filter(|it| it.gaps.iter().any(contains)).map(|it| it.epoch);
+        GapRecord {
+            begun_by_record: gap.begun_by_record.or(epochs.clone().min().map(|first| (first, u64::MAX))),
+            ends_after_record: gap.ends_after_record.or(epochs.max().map(|last| (last, 0))),
+            ..gap
+        }
+    }
+
     /// Returns the periods that some evidence shows to be complete, and that nothing takes back.
     pub fn complete(&self, now_ms: u64) -> Intervals {
         let mut complete = self.shown.clone();
