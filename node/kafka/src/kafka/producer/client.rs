@@ -27,7 +27,7 @@ use super::{
     batch::Batch,
     committer::Committer,
     diagnosis::Diagnosis,
-    leadership::{KnownLeaders, LeaderCheck},
+    leadership::{CheckDelay, KnownLeaders, LEADER_CHECK_MIN, LeaderCheck},
     steps::spawn_polling,
     transaction::{QUERY_MS_MAX, REPORTS_MS_MAX, Transaction},
     visibility::{
@@ -60,13 +60,6 @@ const INIT_RETRY_MIN: Duration = Duration::from_millis(5);
 /// The fixed interval at which librdkafka repeats that request by itself (rd_kafka_idemp_pid_timer_restart).
 const INIT_RETRY_MAX: Duration = Duration::from_millis(500);
 const ABANDON_MS_MAX: u64 = 400;
-/// Reports and commits normally take a few milliseconds. Leaders are checked only once a wait exceeds both this and
-/// `LEADER_CHECK_FACTOR` times the previous duration, then periodically. A check per transaction would overload a busy broker.
-const LEADER_CHECK_MIN: Duration = Duration::from_millis(50);
-const LEADER_CHECK_FACTOR: u32 = 4;
-const LEADER_CHECK_MAX: Duration = Duration::from_secs(2);
-/// Limit to which the interval between leader checks grows. Replacing a dead broker takes seconds.
-const LEADER_RECHECK_MAX: Duration = Duration::from_millis(400);
 /// A write that has waited this long is checked once for too few replicas, before its owner counts as stalled.
 const REPLICA_CHECK_AFTER: Duration = Duration::from_secs(1);
 /// After a single write of this duration, just below the timeouts, the next producer watches for throttling.
@@ -99,6 +92,8 @@ pub(super) struct ProducerClient {
     pub(super) staleness: StalenessDetector,
     /// Durations of the last transaction. With many partitions or a busy broker they exceed any fixed estimate.
     usual: PhaseDurations,
+    reports_check: CheckDelay,
+    commit_check: CheckDelay,
     /// Set once, to stop the poller. Relaxed is enough: it guards no other data.
     stop: Arc<AtomicBool>,
     polled: bool,
@@ -110,18 +105,6 @@ struct PhaseDurations {
     reports: Duration,
     commit: Duration,
     markers: Duration,
-}
-
-impl PhaseDurations {
-    /// Returns the wait after which leaders are checked, for a phase that last took `took`.
-    fn leader_check_after(took: Duration) -> Duration {
-        (took * LEADER_CHECK_FACTOR).clamp(LEADER_CHECK_MIN, LEADER_CHECK_MAX)
-    }
-
-    /// Returns the next wait, after a check that found no leader change.
-    fn next(timeout: Duration) -> Duration {
-        timeout.max((timeout * 5 / 4).min(LEADER_RECHECK_MAX))
-    }
 }
 
 /// A committed transaction that is visible in the topics.
@@ -164,6 +147,8 @@ impl ProducerClient {
             leadership: KnownLeaders::default(),
             staleness: StalenessDetector::new(options.connection()),
             usual: PhaseDurations::default(),
+            reports_check: CheckDelay::default(),
+            commit_check: CheckDelay::default(),
             stop: Arc::new(AtomicBool::new(false)),
             polled: false,
         };
@@ -355,6 +340,7 @@ impl ProducerClient {
         }
         let reports = self.reports(batches, deadline)?;
         self.usual.reports = sent.elapsed();
+        self.reports_check.adapt(self.usual.reports);
         self.options.topics.history(&self.transactional_id, |it| it.delivered(self.usual.reports, Instant::now()));
         if reports.missing > 0 || !reports.failed.is_empty() {
             return Err(self.diagnosis().undelivered(batches, &reports));
@@ -372,7 +358,7 @@ impl ProducerClient {
 
     /// Waits for all reports, the first failure, or a missing or changed leader, which means that some will not arrive.
     fn reports(&mut self, batches: &[Batch], deadline: Instant) -> Result<DeliveryReports, Error> {
-        let mut timeout = PhaseDurations::leader_check_after(self.usual.reports);
+        let mut timeout = self.reports_check.first();
         let mut replica_check = Some(Instant::now() + REPLICA_CHECK_AFTER);
         loop {
             let reports = self.producer.context().wait_until(deadline.min(Instant::now() + timeout));
@@ -388,7 +374,7 @@ impl ProducerClient {
             match self.leadership.check(&self.options, &waiting) {
                 LeaderCheck::Missing => return Ok(reports),
                 LeaderCheck::Moved(error) => return Err(error),
-                LeaderCheck::Same => timeout = PhaseDurations::next(timeout),
+                LeaderCheck::Same => timeout = CheckDelay::after(timeout),
             }
             if replica_check.take_if(|at| *at <= Instant::now()).is_some() {
                 self.diagnosis().too_few_replicas(&waiting).map_or(Ok(()), Err)?;
@@ -400,7 +386,7 @@ impl ProducerClient {
     fn end(&mut self, within: Duration) -> Result<(), Error> {
         let committer = self.committer.get_or_insert_with(|| Committer::start(Arc::clone(&self.producer)));
         committer.commit(within);
-        let mut timeout = PhaseDurations::leader_check_after(self.usual.commit);
+        let mut timeout = self.commit_check.first();
         loop {
             if let Some(outcome) = committer.outcome(timeout) {
                 return outcome;
@@ -408,7 +394,7 @@ impl ProducerClient {
             if let LeaderCheck::Moved(error) = self.leadership.check(&self.options, &[]) {
                 return Err(error);
             }
-            timeout = PhaseDurations::next(timeout);
+            timeout = CheckDelay::after(timeout);
         }
     }
 
@@ -424,6 +410,7 @@ impl ProducerClient {
         definite(self.end(within))?;
         let answered = Instant::now();
         self.usual.commit = answered - committing;
+        self.commit_check.adapt(self.usual.commit);
         // librdkafka silently re-sends an EndTxn that timed out or lost its connection, with the same epoch
         // (rd_kafka_txn_handle_EndTxn), but only after its backoff. A late first copy would end a *later* transaction
         // of the same producer. So a slow commit succeeds, but must be the producer's last.

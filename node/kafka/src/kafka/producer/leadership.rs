@@ -12,10 +12,40 @@ use std::{
 
 use crate::kafka::{error::Error, metadata::METADATA_TTL, options::Options, partition::KafkaPartition};
 
+/// Reports and commits normally take a few milliseconds. Leaders are checked only once a wait exceeds both this and
+/// `LEADER_CHECK_FACTOR` times the usual duration, then periodically. A check per transaction would overload a busy broker.
+pub(super) const LEADER_CHECK_MIN: Duration = Duration::from_millis(50);
+const LEADER_CHECK_FACTOR: u32 = 4;
+const LEADER_CHECK_MAX: Duration = Duration::from_secs(2);
+/// Limit to which the interval between leader checks grows. Replacing a dead broker takes seconds.
+const LEADER_RECHECK_MAX: Duration = Duration::from_millis(400);
 /// Timeout for a leader lookup: longer than a healthy broker needs, and short compared with the write's wait so far.
 const LEADER_LOOKUP_MS_MAX: u64 = 200;
 /// Kafka's transaction log. Without DESCRIBE on it, a coordinator change goes undetected until librdkafka retries.
 const TRANSACTIONS: &str = "__transaction_state";
+
+/// How long one phase of a transaction may take before the leaders are checked. It is empty until the phase has completed once.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct CheckDelay(Option<Duration>);
+
+impl CheckDelay {
+    /// Returns the wait before the first check.
+    pub(super) fn first(self) -> Duration {
+        self.0.unwrap_or(LEADER_CHECK_MIN)
+    }
+
+    /// Returns the next wait, after a check that found no leader change.
+    pub(super) fn after(wait: Duration) -> Duration {
+        wait.max((wait * 5 / 4).min(LEADER_RECHECK_MAX))
+    }
+
+    /// Takes account of the phase's latest duration. The delay falls at once, but rises by at most half: a broker that begins to
+    /// shut down is slow for a transaction or two, just before its leaders move.
+    pub(super) fn adapt(&mut self, took: Duration) {
+        let delay = (took * LEADER_CHECK_FACTOR).clamp(LEADER_CHECK_MIN, LEADER_CHECK_MAX);
+        self.0 = Some(self.0.map_or(delay, |former| delay.min(former * 3 / 2)));
+    }
+}
 
 /// The leaders that a client has looked up so far.
 #[derive(Debug, Default)]
@@ -102,6 +132,20 @@ mod tests {
         assert_eq!(transaction_log_partition("hello", 50), Some(22));
         assert_eq!(transaction_log_partition("polygenelubricants", 50), Some(0));
         assert_eq!(transaction_log_partition("hello", 0), None, "the partition count is unknown");
+    }
+
+    #[test]
+    fn only_a_broker_that_stays_slow_delays_the_first_check_much() {
+        let first_check_ms = |durations_ms: &[u64]| {
+            let mut delay = CheckDelay::default();
+            durations_ms.iter().for_each(|ms| delay.adapt(Duration::from_millis(*ms)));
+            delay.first().as_millis()
+        };
+        assert_eq!(first_check_ms(&[]), 50);
+        assert_eq!(first_check_ms(&[10, 10, 240]), 75, "one slow transaction");
+        assert_eq!(first_check_ms(&[10, 100, 100, 100, 100, 100, 100]), 400, "a broker that has become slow");
+        assert_eq!(first_check_ms(&[900]), 2_000, "a broker that is slow from the start");
+        assert_eq!(first_check_ms(&[900, 10]), 50);
     }
 
     #[test]
