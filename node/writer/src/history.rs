@@ -20,11 +20,11 @@ pub use description::Description;
 pub use due::{DueList, DueSymbols, LISTING_MS_MAX, MarketRevisions};
 pub use lists::{ListPeriods, SymbolList};
 pub use recorder::Receipt;
-pub(crate) use records::POSITIONS_KEY;
 pub use records::{
     Anchor, ChannelNumbers, Checkpoint, CursorRecord, GapRecord, Hex, HistoryEntry, HistoryRecord, KindPosition,
     LATE_MS, LateRecords, ListedGap, NumberRun, Positions, RecordOrder, Symbol, SymbolPosition, TopicOffsets,
 };
+pub(crate) use records::{POSITIONS_KEY, joined_start};
 
 pub use crate::intervals::Intervals;
 
@@ -90,15 +90,17 @@ impl History {
         self.gaps.values().map(|gap| (gap, true)).chain(unrecorded.map(|gap| (gap, false)))
     }
 
-    /// Places a gap that has no record among the stream's records, by the epochs that list it. Otherwise only times would say which
-    /// records precede and follow the gap, and a wrong clock may have dated them.
-    pub(crate) fn placed(&self, gap: GapRecord) -> GapRecord {
-        let contains = |it: &ListedGap| it.cause == gap.cause && it.from_ms <= gap.from_ms && gap.to_ms <= it.to_ms;
-        let epochs = self.checkpoints.values().filter(|it| it.gaps.iter().any(contains)).map(|it| it.epoch);
+    /// Completes a gap that is known from headers, which give only its times. A checkpoint that lists a gap around it also says
+    /// which of the stream's records precede and follow it.
+    pub(crate) fn with_record_order(&self, gap: &GapRecord) -> GapRecord {
+        let contains = |it: &&ListedGap| it.cause == gap.cause && it.from_ms <= gap.from_ms && gap.to_ms <= it.to_ms;
+        let around = self.checkpoints.values().flat_map(|it| &it.gaps).filter(contains);
+        let starts = around.clone().flat_map(|it| [it.after_record, it.begun_by_record]);
+        let ends = around.flat_map(|it| [it.after_record, it.ends_after_record]);
         GapRecord {
-            begun_by_record: gap.begun_by_record.or(epochs.clone().min().map(|first| (first, u64::MAX))),
-            ends_after_record: gap.ends_after_record.or(epochs.max().map(|last| (last, 0))),
-            ..gap
+            begun_by_record: starts.chain([gap.begun_by_record]).flatten().min(),
+            ends_after_record: ends.chain([gap.ends_after_record]).flatten().max(),
+            ..gap.clone()
         }
     }
 

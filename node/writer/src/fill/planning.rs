@@ -194,11 +194,7 @@ impl Filler {
         let gaps = &context.owner.recorder.gaps;
         let is_within = |gap: &GapRecord| period_ms.0 <= gap.from_ms && gap.to_ms <= period_ms.1;
         let ids = gaps.select(|gap| !gap.record.filled && gap.record.is_fillable() && is_within(&gap.record));
-        let orders = ids.iter().filter_map(|id| gaps.get(*id)?.record.after_record);
-        let (after_record, ends_after_record) = (orders.clone().min(), orders.max());
-        let begun_by_record = ids.iter().filter_map(|id| gaps.get(*id)?.record.begun_by_record).min();
-        let bounds =
-            Bounds { from_ms: period_ms.0, to_ms: period_ms.1, after_record, begun_by_record, ends_after_record };
+        let bounds = Bounds::of_period(period_ms, ids.iter().filter_map(|id| Some(&gaps.get(*id)?.record)));
         let mut job = Job::new(ids.clone(), Purpose::Manual(request), bounds, None);
         ids.iter().filter_map(|id| gaps.get(*id)).for_each(|gap| job.list_numbers(&gap.record));
         let of_gaps = ids.iter().filter_map(|id| gaps.get(*id)).flat_map(|gap| &gap.record.listed);

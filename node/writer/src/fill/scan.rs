@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     completeness::GapCause,
-    history::{Anchor, GapRecord, Hex, RecordOrder, Symbol, SymbolPosition, TopicOffsets},
+    history::{Anchor, GapRecord, Hex, RecordOrder, Symbol, SymbolPosition, TopicOffsets, joined_start},
 };
 
 /// More copies of one message than this are not kept. A feed that repeats it so often sends it at all times.
@@ -106,14 +106,19 @@ impl Bounds {
         }
     }
 
+    /// Returns the bounds of a period that an operator has asked for, and that contains these gaps.
+    pub(super) fn of_period<'a>((from_ms, to_ms): (u64, u64), gaps: impl Iterator<Item = &'a GapRecord>) -> Self {
+        Self { from_ms, to_ms, ..gaps.map(Self::of).reduce(Self::including).unwrap_or_default() }
+    }
+
     pub(super) fn including(self, other: Self) -> Self {
-        // If only one gap's start is exact, that start is still an upper bound.
-        let starts = [self.after_record.xor(other.after_record), self.begun_by_record, other.begun_by_record];
+        let (after_record, begun_by_record) =
+            joined_start((self.after_record, self.begun_by_record), (other.after_record, other.begun_by_record));
         Self {
             from_ms: self.from_ms.min(other.from_ms),
             to_ms: self.to_ms.max(other.to_ms),
-            after_record: self.after_record.min(other.after_record),
-            begun_by_record: starts.into_iter().flatten().min(),
+            after_record,
+            begun_by_record,
             ends_after_record: self.ends_after_record.max(other.ends_after_record),
         }
     }
@@ -260,5 +265,14 @@ mod tests {
         // A clock that is behind has dated the second record before both gaps.
         let preceding = |bounds: Bounds| [(2, 5), (2, 6)].map(|order| bounds.follows(500, order));
         assert_eq!([included, Bounds::of(&absorbed)].map(preceding), [[true, false]; 2]);
+    }
+
+    #[test]
+    fn a_requested_period_does_not_end_before_the_last_record_within_its_gap() {
+        let gap = GapRecord::new(2_000, 3_000, GapCause::NotSubscribed);
+        let gap = GapRecord { after_record: Some((2, 5)), ends_after_record: Some((2, 9)), ..gap };
+        let bounds = Bounds::of_period((1_000, 4_000), [&gap].into_iter());
+        // A clock that is ahead has dated both records after the period.
+        assert_eq!([(2, 9), (2, 10)].map(|order| bounds.precedes(60_000, order)), [false, true]);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
-use super::{GapRecord, HistoryEntry, HistoryRecord, Intervals, Positions, Symbol};
+use super::{GapRecord, HistoryEntry, HistoryRecord, Intervals, Positions, Symbol, joined_start};
 use crate::completeness::GapCause;
 
 /// Older gaps are forgotten here. Their records remain.
@@ -58,10 +58,8 @@ impl GapRecord {
         self.from_ms = self.from_ms.min(next.from_ms);
         self.to_ms = self.to_ms.max(next.to_ms);
         let last = self.after_record.max(self.ends_after_record).max(next.after_record).max(next.ends_after_record);
-        // If only one report's start is exact, that start is still an upper bound.
-        let starts = [self.after_record.xor(next.after_record), self.begun_by_record, next.begun_by_record];
-        self.after_record = self.after_record.min(next.after_record);
-        self.begun_by_record = starts.into_iter().flatten().min();
+        (self.after_record, self.begun_by_record) =
+            joined_start((self.after_record, self.begun_by_record), (next.after_record, next.begun_by_record));
         self.ends_after_record = last.filter(|_| last != self.after_record);
         self.books_valid_ms = None;
         true

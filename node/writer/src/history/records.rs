@@ -156,11 +156,19 @@ pub struct ListedGap {
     pub cause: GapCause,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub symbols: BTreeSet<Symbol>,
+    /// These three fields are those of [`GapRecord`]. A fill needs them, because a wrong clock may have dated the stream's records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_record: Option<RecordOrder>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub begun_by_record: Option<RecordOrder>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_after_record: Option<RecordOrder>,
 }
 
 impl ListedGap {
     pub fn of(gap: &GapRecord) -> Self {
-        Self { from_ms: gap.from_ms, to_ms: gap.to_ms, cause: gap.cause, symbols: gap.symbols.clone() }
+        let GapRecord { from_ms, to_ms, cause, after_record, begun_by_record, ends_after_record, .. } = *gap;
+        Self { from_ms, to_ms, cause, symbols: gap.symbols.clone(), after_record, begun_by_record, ends_after_record }
     }
 
     /// Returns whether a record is of this gap, which may have grown since.
@@ -171,7 +179,9 @@ impl ListedGap {
     }
 
     pub fn record(&self) -> GapRecord {
-        GapRecord { symbols: self.symbols.clone(), ..GapRecord::new(self.from_ms, self.to_ms, self.cause) }
+        let Self { from_ms, to_ms, cause, after_record, begun_by_record, ends_after_record, .. } = *self;
+        let gap = GapRecord::new(from_ms, to_ms, cause);
+        GapRecord { symbols: self.symbols.clone(), after_record, begun_by_record, ends_after_record, ..gap }
     }
 }
 
@@ -267,6 +277,15 @@ impl Default for GapRecord {
             books_valid_ms: None,
         }
     }
+}
+
+/// A gap's `after_record` and `begun_by_record`.
+type GapStart = (Option<RecordOrder>, Option<RecordOrder>);
+
+/// Returns the start of a gap that consists of two gaps with these starts.
+pub(crate) fn joined_start((after, begun_by): GapStart, (other_after, other_begun_by): GapStart) -> GapStart {
+    // If only one gap's start is exact, that start is still an upper bound.
+    (after.min(other_after), [after.xor(other_after), begun_by, other_begun_by].into_iter().flatten().min())
 }
 
 impl GapRecord {
@@ -416,7 +435,7 @@ mod tests {
         let with = |text: &str, members: &str| format!("{},{members}}}", &text[..text.len() - 1]);
         let with_lists = with(
             checkpoint,
-            r#""revision":3,"lists":{"A":[[10,40]],"A,B":[[35,80]]},"gaps":[{"from_ms":20,"to_ms":30,"cause":"symbol_refused","symbols":["A"]}],"venue_ahead_ms":70,"late":[{"from_ms":21,"to_ms":29,"start_offsets":{"t":{"0":4}},"end_offsets":{"t":{"0":8}}}]"#,
+            r#""revision":3,"lists":{"A":[[10,40]],"A,B":[[35,80]]},"gaps":[{"from_ms":20,"to_ms":30,"cause":"symbol_refused","symbols":["A"],"after_record":[7,2],"begun_by_record":[7,3],"ends_after_record":[7,3]}],"venue_ahead_ms":70,"late":[{"from_ms":21,"to_ms":29,"start_offsets":{"t":{"0":4}},"end_offsets":{"t":{"0":8}}}]"#,
         );
         let with_listed = gap.replace(r#""numbers""#, r#""listed":["A","B"],"numbers""#);
         let of_market = with(

@@ -470,13 +470,17 @@ impl WriterStream {
             let own = history.positions.get(&gap.positions_key()).map(|positions| (Arc::clone(positions), true));
             let is_before = |it: &Arc<_>| !gap.filled && precedes(it, gap);
             let before = own.or_else(|| stored.clone().filter(is_before).map(|positions| (positions, false)));
-            recorder.gaps.inherit(if is_stored { gap.clone() } else { history.placed(gap.clone()) }, before, is_stored);
+            recorder.gaps.inherit(
+                if is_stored { gap.clone() } else { history.with_record_order(gap) },
+                before,
+                is_stored,
+            );
         }
         // A verdict counts a gap whose own record is lost as open, so that gap must be filled again. The fill of a gap that
         // begins earlier would not close it.
         for listed in history.checkpoints.values().filter(|it| it.epoch < epoch.0).flat_map(|it| &it.gaps) {
             if !recorder.gaps.iter().any(|(_, gap)| listed.is(&gap.record) && gap.record.from_ms == listed.from_ms) {
-                recorder.gaps.inherit(history.placed(listed.record()), None, false);
+                recorder.gaps.inherit(listed.record(), None, false);
             }
         }
         if self.filler.is_some() {

@@ -97,7 +97,7 @@ fn every_gap_is_filled_once_the_archive_behaves() {
 #[test]
 fn the_next_owner_fills_a_gap_again_whose_record_is_lost() {
     // With the first seed, the headers list two adjacent gaps as one gap. With the others, earlier records are dated after the gap.
-    let misdated = [1_508, 2_276, 3_036].map(|seed| (Mode::WrongClocks, seed));
+    let misdated = [1_508, 2_276, 3_036, 3_784].map(|seed| (Mode::WrongClocks, seed));
     let regressions = [(Mode::Recovering, 1_916)].into_iter().chain(misdated);
     let runs = seeds().step_by(4).flat_map(|seed| [(Mode::Recovering, seed), (Mode::WrongClocks, seed)]);
     for (mode, seed) in runs.chain(regressions) {
