@@ -18,12 +18,17 @@ use rdkafka::{
     metadata::Metadata,
 };
 
-use super::{callbacks::KafkaCallbacks, connection::Connection, error::code_of};
+use super::{blocking::lock, callbacks::KafkaCallbacks, connection::Connection, error::code_of};
 
 /// Time within which a client reconnects if a broker is available: `reconnect.backoff.max.ms`.
 const STALE_AFTER: Duration = Duration::from_secs(1);
 /// The same with TLS or authentication. A busy broker is slow at these, and a new client's handshake would add load.
 const SECURED_STALE_AFTER: Duration = Duration::from_secs(3);
+/// If a broker stops during a metadata request, librdkafka retries with the same broker until it learns that the broker is gone.
+/// So the first request waits only this long, or `FIRST_TIMEOUT_FACTOR` times the last response time, and the next request can go
+/// to another broker.
+const FIRST_TIMEOUT_MIN: Duration = Duration::from_millis(100);
+const FIRST_TIMEOUT_FACTOR: u32 = 4;
 /// How early a call may return: librdkafka counts whole milliseconds, from a deadline that was set a moment earlier.
 const ROUNDING: Duration = Duration::from_millis(2);
 
@@ -32,6 +37,8 @@ const ROUNDING: Duration = Duration::from_millis(2);
 pub(crate) struct StalenessDetector {
     stale_after: Duration,
     state: Mutex<ClientHealth>,
+    /// How long the last request took, unless it has failed.
+    response_time: Mutex<Option<Duration>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,13 +62,16 @@ enum MetadataOutcome {
 
 impl StalenessDetector {
     pub(crate) fn new(connection: Connection<'_>) -> Self {
-        let stale_after = if connection.is_secured() { SECURED_STALE_AFTER } else { STALE_AFTER };
-        Self { stale_after, state: Mutex::new(ClientHealth::Healthy) }
+        Self::with_limit(if connection.is_secured() { SECURED_STALE_AFTER } else { STALE_AFTER })
+    }
+
+    fn with_limit(stale_after: Duration) -> Self {
+        Self { stale_after, state: Mutex::new(ClientHealth::Healthy), response_time: Mutex::new(None) }
     }
 
     /// Returns a fresh state for the client's replacement.
     pub(crate) fn fresh(&self) -> Self {
-        Self { stale_after: self.stale_after, state: Mutex::new(ClientHealth::Healthy) }
+        Self::with_limit(self.stale_after)
     }
 
     /// Returns how long to wait for any other call before requesting metadata, the only way to detect a stale client.
@@ -81,11 +91,12 @@ impl StalenessDetector {
         topic: Option<&str>,
         deadline: Instant,
     ) -> KafkaResult<Metadata> {
-        let mut timeout = self.stale_after;
+        let mut timeout = first_timeout(topic, *lock(&self.response_time), self.stale_after);
         loop {
             let asked = Instant::now();
             let within = timeout.min(deadline.saturating_duration_since(asked));
             let answer = client.fetch_metadata(topic, within);
+            *lock(&self.response_time) = answer.is_ok().then(|| asked.elapsed());
             let outcome = match &answer {
                 Ok(response) if response.brokers().is_empty() => MetadataOutcome::NoBroker,
                 Err(error) if code_of(error) == Some(Code::BrokerTransportFailure) => {
@@ -107,6 +118,7 @@ impl StalenessDetector {
             if outcome == MetadataOutcome::Broker {
                 timeout *= 2;
             }
+            timeout = timeout.max(self.stale_after);
         }
     }
 
@@ -158,6 +170,12 @@ impl ClientHealth {
     }
 }
 
+/// Returns how long to wait for the first metadata request. The response for all topics is too large to be requested twice.
+fn first_timeout(topic: Option<&str>, response_time: Option<Duration>, stale_after: Duration) -> Duration {
+    let usual = response_time.filter(|_| topic.is_some());
+    usual.map_or(stale_after, |usual| (usual * FIRST_TIMEOUT_FACTOR).clamp(FIRST_TIMEOUT_MIN, stale_after))
+}
+
 /// Returns whether a failed call used its whole timeout. The code does not show this: librdkafka returns its last
 /// error.
 fn has_timed_out(asked: Instant, within: Duration) -> bool {
@@ -167,6 +185,16 @@ fn has_timed_out(asked: Instant, within: Duration) -> bool {
 #[cfg(test)]
 mod tests {
     use super::{MetadataOutcome::*, *};
+
+    #[test]
+    fn only_a_small_request_to_a_quick_broker_is_repeated_early() {
+        let first_ms = |topic, response_ms: Option<u64>| {
+            first_timeout(topic, response_ms.map(Duration::from_millis), STALE_AFTER).as_millis()
+        };
+        assert_eq!([2, 60, 700].map(|ms| first_ms(Some("t"), Some(ms))), [100, 240, 1_000]);
+        assert_eq!(first_ms(Some("t"), None), 1_000, "a new client may need a login, or have a distant broker");
+        assert_eq!(first_ms(None, Some(2)), 1_000, "all topics");
+    }
 
     /// Returns whether the client is stale after consecutive requests of 400 ms with these outcomes.
     fn is_stale(outcome: &[MetadataOutcome]) -> bool {
