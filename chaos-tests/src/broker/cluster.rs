@@ -21,7 +21,7 @@ use crate::port::Port;
 /// Number of brokers. The cluster tolerates the failure of one.
 const BROKERS: usize = 3;
 const METADATA_MS_MAX: u64 = 3_000;
-const TRANSACTION_STATE: &str = "__transaction_state";
+pub(crate) const TRANSACTION_STATE: &str = "__transaction_state";
 
 /// Listeners and roles of the brokers.
 #[derive(Debug, Clone, Copy)]

@@ -28,6 +28,7 @@ pub use crate::deprecated::broker_modules::*;
 #[doc(hidden)]
 pub use crate::jars::directory as jars_directory;
 use acls::{SecureAccess, SecurePorts};
+pub(crate) use cluster::TRANSACTION_STATE;
 pub use cluster::{BrokerCluster, BrokerClusterOptions};
 use process::BrokerProcess;
 use properties::{Properties, Proxied};

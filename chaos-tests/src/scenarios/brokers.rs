@@ -13,6 +13,7 @@ use rdkafka::{
 };
 
 use crate::{
+    broker::TRANSACTION_STATE,
     fixture::{Fixture, FixtureOptions},
     harness::{
         KafkaOptions, create_topic,
@@ -128,7 +129,10 @@ fn wait_back(fixture: &mut Fixture) -> Result<()> {
     let brokers = fixture.kafka.three()?;
     (0..3).try_for_each(|broker| brokers.wait_answer(broker))?;
     brokers.wait_members(3)?;
-    wait_for("all replicas to be in sync", REACHED_MAX, || (brokers.in_sync_of(&topic)? == 3).then_some(()))
+    let is_in_sync = |topic: &&str| brokers.in_sync_of(topic) == Some(3);
+    wait_for("all replicas to be in sync", REACHED_MAX, || {
+        [&topic, TRANSACTION_STATE].iter().all(is_in_sync).then_some(())
+    })
 }
 
 /// Commits another client's transaction to a new topic. If the coordinator has failed to record the end of a transaction for lack
