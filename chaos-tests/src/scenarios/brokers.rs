@@ -38,8 +38,6 @@ pub(super) enum Brokers {
 const DOWN_MS: std::ops::RangeInclusive<u64> = 1_000..=6_000;
 /// Pause between a broker's exit and its start, which briefly saturates the machine. A real broker has its own machine.
 const STOPPED: Duration = Duration::from_secs(1);
-/// Pause before the next broker stops. A broker that has just joined still compiles its code, on the cores that all brokers share.
-const STARTED: Duration = Duration::from_secs(10);
 const REACHED_MAX: Duration = Duration::from_secs(90);
 
 impl Scenario for Brokers {
@@ -152,7 +150,6 @@ fn wake_coordinator(bootstrap: &str, name: &str) -> Result<()> {
 fn roll(fixture: &mut Fixture) -> Result<()> {
     fixture.fault("restart brokers 0, 1 and 2, one after the other");
     for broker in 0..3 {
-        sleep_for(STARTED);
         let brokers = fixture.kafka.three()?;
         brokers.stop(broker)?;
         sleep_for(STOPPED);
