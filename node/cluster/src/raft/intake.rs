@@ -87,9 +87,7 @@ impl Intake {
         change: StateChange,
     ) -> Result<Response, openraft::error::Fatal<u64>> {
         let mut open = self.0.lock().await;
-        // openraft syncs queued proposals one by one, and neither commits nor sends heartbeats until none is left. This
-        // returns once the previous one is synced, so that they never queue there.
-        let (vote, role) = raft.with_raft_state(|state| (*state.vote_ref(), state.server_state)).await?;
+        let (vote, role) = wait_for_core(raft).await?;
         // A former leader may never answer its writes.
         if open.vote != vote {
             *open = OpenWrites { vote, responses: HashMap::new() };
@@ -117,5 +115,60 @@ impl Intake {
             open.responses.insert(key, response.clone());
         }
         Ok(response)
+    }
+}
+
+/// Waits until openraft's core has synced the previous proposal and begun another pass of its loop. Returns its vote and role.
+///
+/// Within one pass, the core syncs every proposal that reaches its queue, and neither commits nor publishes its metrics. With several
+/// slow syncs in one pass, `heartbeats` would take the disk for hung, and the followers would elect another leader.
+#[expect(clippy::result_large_err, reason = "openraft defines the error")]
+async fn wait_for_core(raft: &Raft) -> Result<(Vote, ServerState), openraft::error::Fatal<u64>> {
+    let mut metrics = raft.metrics();
+    let asked = raft.with_raft_state(move |state| {
+        metrics.mark_unchanged();
+        (*state.vote_ref(), state.server_state, metrics)
+    });
+    let (vote, role, mut metrics) = asked.await?;
+    // The core publishes its metrics at the start of each pass. If it has stopped, the next call reports that.
+    let _ = metrics.changed().await;
+    Ok((vote, role))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{pin::pin, sync::mpsc};
+
+    use tokio::sync::oneshot;
+
+    use super::*;
+    use crate::raft::{Options, RaftHandle};
+
+    /// Queues a request that blocks the core until the sender is dropped. The receiver says when the core has reached that request.
+    fn block(raft: &Raft) -> (mpsc::Sender<()>, oneshot::Receiver<()>) {
+        let (release, released) = mpsc::channel();
+        let (reach, reached) = oneshot::channel();
+        raft.external_request(move |_| {
+            let _ = reach.send(());
+            let _ = tokio::task::block_in_place(|| released.recv());
+        });
+        (release, reached)
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_proposal_waits_while_the_core_works_through_its_queue() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let options = Options { data_dir: directory.path().to_owned(), name: "n1".to_owned(), ..Options::default() };
+        let handle = RaftHandle::start(options).await.expect("a node").handle;
+        let raft = &handle.member.raft;
+        let (previous_sync, _) = block(raft);
+        let mut waiting = pin!(wait_for_core(raft));
+        assert!(waiting.as_mut().now_or_never().is_none(), "the previous proposal is not synced");
+        let (later_request, reached) = block(raft);
+        drop(previous_sync);
+        reached.await.expect("a running core");
+        assert!(waiting.as_mut().now_or_never().is_none(), "the core is still in the same pass");
+        drop(later_request);
+        waiting.await.expect("a running core");
     }
 }
