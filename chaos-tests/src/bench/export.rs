@@ -49,7 +49,10 @@ fn record(rig: &BenchCluster, name: &str, records: u64) -> Result<String> {
     let address = venue.stdout_line("listening")?;
     let (_, recipe) = cluster.wsctl("n1", None, "recipe show test-market")?;
     let definition = recipe.replace("127.0.0.1:9002", &address).replace("=market\n", &format!("={name}\n"));
-    fs::write(cluster.dir().join("market.properties"), definition + "twinfeed.redundancy=single\n")?;
+    // With an idle timeout, the time around the venue's last message would stay unknown, because the venue could be frozen.
+    let lines = definition.lines().filter(|line| !line.starts_with("twinfeed.websocket.idle.timeout.ms="));
+    let lines: Vec<_> = lines.chain(["twinfeed.redundancy=single"]).collect();
+    fs::write(cluster.dir().join("market.properties"), lines.join("\n"))?;
     let (code, printed) = cluster.wsctl("n1", None, "apply -f market.properties")?;
     ensure!(code == 0, "{printed}");
     wait_for("the records", TIMEOUT, || {
