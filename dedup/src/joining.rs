@@ -156,6 +156,13 @@ impl<P> Joining<P> {
         self.frames.front().map(|(sample, _)| sample.at_ms)
     }
 
+    /// Returns when its node received the oldest buffered frame, at the latest. That precedes [`Self::first_ms`] if the frame has
+    /// waited for a relay. `received_ms` is on that node's clock, so only its differences are used.
+    pub(crate) fn first_received_ms(&self, received_ms: fn(&P) -> u64) -> Option<u64> {
+        let ((_, first), (sample, last)) = self.frames.front().zip(self.frames.back())?;
+        Some(sample.at_ms.saturating_sub(received_ms(&last.payload).saturating_sub(received_ms(&first.payload))))
+    }
+
     /// Returns whether an alignment attempt is due, and if so schedules the next. `reference_frames` is the other
     /// subscription's frame count.
     pub(crate) fn attempts(&mut self, reference_frames: u64, now_ms: u64) -> bool {

@@ -60,7 +60,7 @@ pub(crate) fn overlap<P>(
         frames.retain(|_, _| positions.next() >= Some(cut.joiner));
         return Overlap::Aligned(tail[cut.ring..].iter().map(|record| record.id).collect());
     }
-    let found = resume(&pair, written_ms, SKEW_MS);
+    let found = resume(&pair, written_ms, None);
     let known: HashSet<Fingerprint, BuildFoldingHasher> = tail.iter().map(|record| record.fingerprint).collect();
     frames.retain(|_, frame| {
         let position = positions.next().unwrap_or(usize::MAX);

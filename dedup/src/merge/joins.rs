@@ -77,7 +77,7 @@ pub(super) struct ReferenceComparison<'a> {
     pub(super) pair: SamplePair,
     aligned: &'a Aligned,
     skipped: usize,
-    opened_ms: u64,
+    pub(super) opened_ms: u64,
 }
 
 impl ReferenceComparison<'_> {
@@ -228,9 +228,18 @@ impl<P> Merge<P> {
         };
         let reference: Vec<FrameSample> = aligned.ring.since(skipped).map(sample).collect();
         let span_ms = if self.options.has(MergeBug::NoTimeBound) { u64::MAX } else { self.options.span_ms };
-        let pair =
-            SamplePair::new(&joiner, &reference, self.options.distinct, span_ms, member.opened_ms <= last_frame_ms);
+        let is_concurrent = member.opened_ms <= last_frame_ms || self.has_backlog_from(side, last_frame_ms);
+        let pair = SamplePair::new(&joiner, &reference, self.options.distinct, span_ms, is_concurrent);
         Some(ReferenceComparison { joiner, reference, pair, aligned, skipped, opened_ms: member.opened_ms })
+    }
+
+    /// Returns whether the joining subscription may have a copy of a message from this time, although it was announced later. A standby's
+    /// connection can be older than its relay, and its frames are dated by their arrival at the owner.
+    pub(super) fn has_backlog_from(&self, side: Side, at_ms: u64) -> bool {
+        let Some(member) = self.members[side.index()].as_ref().filter(|_| side == Side::Standby) else { return false };
+        let first_ms = member.joining().and_then(|joining| joining.first_received_ms(self.inspector.received_ms));
+        let mut connected = first_ms.into_iter().chain(member.subscribed_ms);
+        connected.any(|connected_ms| connected_ms < member.opened_ms && connected_ms <= at_ms.saturating_add(SKEW_MS))
     }
 
     pub(super) fn joining(&self, side: Side) -> Option<&Joining<P>> {

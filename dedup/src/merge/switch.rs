@@ -269,7 +269,9 @@ impl<P> Merge<P> {
             |(past, sample): (&RingFrame, &FrameSample)| [0, sample.content].map(|of| ((past.fingerprint, of), *past));
         let known = comparison.frames().zip(&comparison.reference).flat_map(keyed).collect();
         let silent_since_ms = self.joining(side).and_then(|joining| joining.reference_silent_since_ms);
-        (resume(&comparison.pair, last_ms.min(silent_since_ms.unwrap_or(u64::MAX)), SKEW_MS), known)
+        let last_ms = last_ms.min(silent_since_ms.unwrap_or(u64::MAX));
+        let backlog_ms = self.has_backlog_from(side, last_ms).then_some(comparison.opened_ms);
+        (resume(&comparison.pair, last_ms, backlog_ms), known)
     }
 
     /// Returns whether a frame of this side that arrives at this time may be part of a preamble.

@@ -86,6 +86,10 @@ pub(crate) struct Cluster {
     pub(crate) pings: u64,
     /// Kafka answers nothing before this time.
     pub(crate) kafka_hangs_until_us: u64,
+    /// The time between two attempts to open the relay.
+    pub(crate) dial_interval_us: u64,
+    /// No attempt succeeds while this is set.
+    pub(crate) is_partitioned: bool,
     #[cfg(feature = "faults")]
     pub(crate) experiment: twinfeed_dedup::Experiment,
     pub(crate) nodes: [Node; 2],
@@ -124,6 +128,8 @@ impl Cluster {
             feeds: 2,
             pings: 0,
             kafka_hangs_until_us: 0,
+            dial_interval_us: 40_000,
+            is_partitioned: false,
             #[cfg(feature = "faults")]
             experiment: Default::default(),
             nodes: Default::default(),
@@ -241,9 +247,13 @@ impl Cluster {
         (0..2).for_each(|node| self.start(node));
     }
 
+    pub(crate) fn refuse_connections(&mut self, ms: u64) {
+        self.away_until_us = self.now_us + ms * 1_000;
+    }
+
     /// Makes the server close all connections and refuse new ones, while its stream continues.
     pub(crate) fn outage(&mut self, ms: u64) {
-        self.away_until_us = self.now_us + ms * 1_000;
+        self.refuse_connections(ms);
         (0..2).for_each(|node| self.disconnect(node));
         self.run_ms(ms);
     }
@@ -466,6 +476,7 @@ impl Cluster {
         let standby = 1 - self.owner;
         let welcomes = self.nodes[self.owner].writer.as_ref().is_some_and(|writer| writer.accepts_standby(epoch));
         if !self.session.1
+            && !self.is_partitioned
             && welcomes
             && self.nodes[standby].writer.as_ref().is_some_and(|writer| writer.accepts_owner(epoch))
         {
@@ -473,7 +484,7 @@ impl Cluster {
             self.give(self.owner, WriterInput::StandbyConnected { node: standby as u64 });
             self.give(standby, WriterInput::OwnerConnected { in_reserve: false });
         }
-        self.agenda.enter(self.now_us + 40_000, Step::Dial);
+        self.agenda.enter(self.now_us + self.dial_interval_us, Step::Dial);
     }
 
     fn assume(&mut self, node: usize) {
