@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 use twinfeed_dedup::{
-    Ack, Fingerprint, Frame, FrameKind, Ignored, Merge, MergeOptions, Notice, Observed, Record, RecordId, Resolved,
-    Retention, Side, SnapshotError, SubscriptionId, TailRecord, ToStandby,
+    Ack, Confirmation, Fingerprint, Frame, FrameKind, Ignored, Mark, Merge, MergeOptions, Notice, Observed, Record,
+    RecordId, Resolved, Retention, Side, SnapshotError, SubscriptionId, TailRecord, ToStandby,
 };
 
 const OWN: SubscriptionId = SubscriptionId(71);
@@ -218,6 +218,28 @@ fn a_lone_subscription_that_reconnects_with_a_backlog_is_matched() {
     deliver(&mut merge, LATER, 1, 95..110, 1_300);
     assert_eq!(cut(&mut merge, 1_700).len(), 110);
     assert_eq!(merge.take_notices(), [Notice::Aligned { subscription: LATER, after_frames: 5 }]);
+}
+
+#[test]
+fn a_standby_that_replaces_the_only_subscription_does_not_repeat_its_last_message() {
+    let mut merge = redundant_merge();
+    merge.own_subscription(None, 100);
+    merge.standby_subscription(None, 100);
+    merge.expect_marks(Side::Standby, true);
+    merge.standby_subscription(Some(LATER), 6_000);
+    deliver(&mut merge, LATER, 1, 200..201, 6_010);
+
+    // The next standby has been connected since 5,940.
+    let next = SubscriptionId(5);
+    merge.standby_joined();
+    merge.standby_subscription(Some(next), 6_050);
+    deliver(&mut merge, next, 1, 197..203, 6_050);
+    merge.mark(next, Mark::Subscribed { at_ms: 5_940, confirmation: Confirmation::SingleRequest }, 6_050);
+    merge.idle_flush(6_100);
+    let written: Vec<String> = cut(&mut merge, 11_000).into_iter().map(|record| record.payload).collect();
+    merge.committed();
+    let later = cut(&mut merge, 12_000).into_iter().map(|record| record.payload);
+    assert_eq!(written.into_iter().chain(later).collect::<Vec<_>>(), ["m200", "m201", "m202"]);
 }
 
 /// No fingerprint can vote for an offset, so the standby never aligns. The owner's messages are still written.

@@ -28,7 +28,7 @@ fn start(ahead_s: i64) -> (TempDir, TestCluster) {
 fn move_to(cluster: &TestCluster, recorded: &Recorded, node: &str) {
     cluster.wait_until("the move", || {
         let is_moved = cluster.is_redundant(&recorded.name).and_then(|it| it.status).is_some_and(|it| it.owner == node);
-        // A move is refused until the stream is redundant.
+        // The request is refused while the node is down, or is the owner already.
         let _ = (!is_moved).then(|| cluster.admin.failover(&recorded.name, node));
         is_moved
     });

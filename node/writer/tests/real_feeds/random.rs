@@ -88,8 +88,7 @@ fn any_faults_inside_the_contract_lose_nothing_outside_a_gap() {
 
 #[test]
 fn a_relay_that_opens_late_hides_no_loss() {
-    let run =
-        |seed| run(seed, Mode::Any, InsideContract, |cluster| cluster.dial_interval_us = 300_000 << (seed % 5));
+    let run = |seed| run(seed, Mode::Any, InsideContract, |cluster| cluster.dial_interval_us = 300_000 << (seed % 5));
     check("a_relay_that_opens_late", run, is_reported);
 }
 
