@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use twinfeed_chaos::harness::kafka_proxy::Api;
 use twinfeed_node::{
     kafka::{
         Batch, Conversion, ConversionConfig, DeadLetters, FencedProducer, OutRecord, SequenceCoverage, TailReader,
@@ -14,7 +15,8 @@ use twinfeed_transform::Chain;
 
 use crate::kafka::{
     daemon::{read_last, read_tails, transact},
-    support::{STREAM, options, read_committed, records, topic_with, unique},
+    recovery::proxied,
+    support::{STREAM, creation, ensure_topic, options, read_committed, records, topic_with, unique},
 };
 
 const CHAIN: &[(&str, &str)] = &[
@@ -34,6 +36,10 @@ const CHAIN: &[(&str, &str)] = &[
     ("predicates", "heartbeat"),
     ("predicates.heartbeat.type", "org.apache.kafka.connect.transforms.predicates.RecordIsTombstone"),
 ];
+
+const DAILY: &[(&str, &str)] =
+    &[("transforms", "d"), ("transforms.d.type", "org.apache.kafka.connect.transforms.TimestampRouter")];
+const DAY_NS: u64 = 86_400_000_000_000;
 
 /// Returns a topic spec in which dead letter topics have two partitions.
 fn topics() -> TopicSpec {
@@ -128,12 +134,10 @@ async fn a_takeover_reads_dead_letters_with_the_rest() {
 
 #[tokio::test]
 async fn a_transaction_across_midnight_goes_to_two_topics_and_a_takeover_reads_both() {
-    const DAY_NS: u64 = 86_400_000_000_000;
-    let chain = [("transforms", "d"), ("transforms.d.type", "org.apache.kafka.connect.transforms.TimestampRouter")];
     let target = Target { dated: Some(Arc::default()), ..topic_with("dated", &[]).await.expect("a topic") };
     let warm = FencedProducer::warm(&options(), &unique("writer"), std::slice::from_ref(&target)).expect("warm");
     let mut producer = warm.open(vec![target.clone()]).await.expect("open");
-    let mut batch = batch_by(&chain, &target, &["a", "b", "c"], 1);
+    let mut batch = batch_by(DAILY, &target, &["a", "b", "c"], 1);
     for (record, at_ns) in Arc::make_mut(&mut batch.records).iter_mut().zip([DAY_NS - 1, DAY_NS, DAY_NS - 1]) {
         record.received_at_ns = at_ns;
     }
@@ -150,4 +154,26 @@ async fn a_transaction_across_midnight_goes_to_two_topics_and_a_takeover_reads_b
     {
         assert!(tails.remove(0).expect("a tail").records.iter().map(|record| record.sequence).eq(1..=3));
     }
+}
+
+#[test]
+fn the_new_topics_of_one_write_are_created_together() {
+    const TOPICS: u64 = 60;
+    let (proxy, _broker, options) = proxied();
+    let target = Target { dated: Some(Arc::default()), ..Target::new("daily", STREAM) };
+    let mut batch = batch_by(DAILY, &target, &["a"; TOPICS as usize], 1);
+    for (record, day) in Arc::make_mut(&mut batch.records).iter_mut().zip(0..) {
+        record.received_at_ns = day * DAY_NS;
+    }
+    let requests = tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
+        ensure_topic(&options, &target.topic, &creation(true)).await.expect("a topic");
+        let warm = FencedProducer::warm(&options, "writer", std::slice::from_ref(&target)).expect("warm");
+        let mut producer = warm.open(vec![target.clone()]).await.expect("open");
+        let before = proxy.seen(Api::Metadata);
+        let committed = transact(&mut producer, vec![batch]).await.expect("written");
+        assert_eq!(committed.next_offsets[0].1.len() as u64, TOPICS);
+        proxy.seen(Api::Metadata) - before
+    });
+    // A topic that is created alone takes about six requests.
+    assert!(requests < 2 * TOPICS, "{requests} metadata requests");
 }

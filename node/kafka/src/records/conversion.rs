@@ -165,8 +165,22 @@ impl From<Refusal> for Fault {
     }
 }
 
-/// Returns a topic's partition count. If the topic is missing and there is a configuration, creates it as that says.
-pub(crate) type PartitionCounts<'a, E> = dyn FnMut(&str, Option<&ConversionConfig>) -> Result<i32, E> + 'a;
+/// The topics that a write needs. A missing topic that has a configuration is created as that says.
+pub(crate) type WantedTopics<'a> = BTreeMap<&'a str, Option<&'a ConversionConfig>>;
+
+/// Returns the partition count of each topic, in the order of their names.
+pub(crate) type PartitionCounts<'a, E> = dyn FnMut(&WantedTopics<'_>) -> Result<Vec<i32>, E> + 'a;
+
+/// A converted message whose partition is not chosen yet.
+struct Unplaced<'a> {
+    record: &'a OutRecord,
+    topic: Arc<str>,
+    payload: Bytes,
+    converted: Converted,
+    choice: Option<PartitionChoice>,
+    /// It goes to the stream's own partition, so its topic's partition count is not needed.
+    stays: bool,
+}
 
 /// Converted records, keyed by the partition's number in acks.
 type RecordsByPartition = BTreeMap<i32, (Target, Vec<OutRecord>)>;
@@ -208,16 +222,67 @@ impl Conversion {
     ) -> Result<(RecordsByPartition, SkippedMessages), E> {
         let (Some(first), Some(last)) = (records.first(), records.last()) else { return Ok(Default::default()) };
         let config = &*self.config;
+        let (unplaced, unwritten) = self.convert_messages(records, own, refused)?;
         let mut state = self.coverage.0.lock().unwrap_or_else(PoisonError::into_inner);
+
+        // All topics are looked up at once, because a write can go to a thousand topics.
+        let mut first_numbers = BTreeMap::new();
+        for Unplaced { topic, .. } in unplaced.iter().filter(|it| !it.stays) {
+            if !first_numbers.contains_key(topic) {
+                first_numbers.insert(Arc::clone(topic), own.number_of(topic, 0));
+            }
+        }
+        // The stream's own topic is created before its first write.
+        let may_create = |topic: &str, number| topic != own.topic && !state.existing.contains(number);
+        let wanted =
+            first_numbers.iter().map(|(topic, number)| (&**topic, may_create(topic, number).then_some(config)));
+        let counts = partitions(&wanted.collect())?;
+        state.existing.extend(first_numbers.values());
+        let topics: BTreeMap<_, _> =
+            first_numbers.into_iter().zip(counts).map(|((topic, number), count)| (topic, (number, count))).collect();
+
         let before = state.before(first);
         let mut after = before.clone();
         let mut made = RecordsByPartition::new();
+        for Unplaced { record, topic, payload, converted, choice, stays } in unplaced {
+            let (first_number, partition) = if stays {
+                (0, own.partition)
+            } else {
+                let (first_number, count) = topics[&topic];
+                match &converted.key {
+                    Some(key) => (first_number, partition_of(key, count)),
+                    None => (first_number, config.keyless_partition(choice, record, &topic, count)?),
+                }
+            };
+            let number = first_number + partition;
+            let through = after.insert(number, record.sequence).unwrap_or(0);
+            let converted = Some(Box::new(Converted { accounts_from: through + 1, ..converted }));
+            let (_, records) = made.entry(number).or_insert_with(|| (own.at(&topic, partition), Vec::new()));
+            let timestamp_ms = config.timestamp_ms(record);
+            records.push(OutRecord { payload, converted, timestamp_ms, ..record.clone() });
+        }
+        state.epoch = first.epoch;
+        state.last = last.sequence;
+        state.before = before;
+        state.after = after;
+        state.forget_old_dated_topics();
+        Ok((made, unwritten))
+    }
+
+    /// Applies the transforms and converters. Returns the messages that become records, and counts the others.
+    fn convert_messages<'a>(
+        &self,
+        records: &'a [OutRecord],
+        own: &Target,
+        refused: &BTreeMap<u64, Refusal>,
+    ) -> Result<(Vec<Unplaced<'a>>, SkippedMessages), Unconvertible> {
+        let config = &*self.config;
+        let mut unplaced = Vec::with_capacity(records.len());
         let mut unwritten = SkippedMessages::default();
-        let mut first_numbers = BTreeMap::new();
         for record in records {
             let outcome = match (refused.get(&record.sequence), config.convert_message(record)) {
                 (Some(refusal), _) => Err(Fault::from(*refusal)),
-                (None, Err(failure)) if failure.cause() != Cause::Record => return Err(without_schema(failure).into()),
+                (None, Err(failure)) if failure.cause() != Cause::Record => return Err(without_schema(failure)),
                 (None, outcome) => outcome.map_err(Fault::from),
             };
             let is_message = outcome.is_ok() && !record.is_notice;
@@ -234,43 +299,17 @@ impl Conversion {
                     let Some(letters) = &config.dead_letters else { continue };
                     (Arc::clone(&letters.topic), record.payload.clone(), config.dead_letter(letters, &fault))
                 }
-                Err(fault) => return Err(unconvertible(record, &config.describe(&fault)).into()),
+                Err(fault) => return Err(unconvertible(record, &config.describe(&fault))),
             };
             let rules = self.key_and_headers.as_ref();
             converted
                 .headers
                 .extend(rules.iter().filter(|_| !record.is_notice).flat_map(|rules| rules.headers(record)));
             converted.key = converted.key.or_else(|| rules.filter(|_| is_message)?.key(record));
-            let is_own = *topic == *own.topic;
-            let first_number = if is_own {
-                0
-            } else {
-                *first_numbers.entry(Arc::clone(&topic)).or_insert_with(|| own.number_of(&topic, 0))
-            };
-            let partition = if is_own && converted.key.is_none() && choice.is_none() {
-                own.partition
-            } else {
-                // The stream's own topic is created before its first write.
-                let count = partitions(&topic, (!is_own && !state.existing.contains(&first_number)).then_some(config))?;
-                state.existing.insert(first_number);
-                match &converted.key {
-                    Some(key) => partition_of(key, count),
-                    None => config.keyless_partition(choice, record, &topic, count)?,
-                }
-            };
-            let number = first_number + partition;
-            let through = after.insert(number, record.sequence).unwrap_or(0);
-            let converted = Some(Box::new(Converted { accounts_from: through + 1, ..converted }));
-            let (_, records) = made.entry(number).or_insert_with(|| (own.at(&topic, partition), Vec::new()));
-            let timestamp_ms = config.timestamp_ms(record);
-            records.push(OutRecord { payload, converted, timestamp_ms, ..record.clone() });
+            let stays = *topic == *own.topic && converted.key.is_none() && choice.is_none();
+            unplaced.push(Unplaced { record, topic, payload, converted, choice, stays });
         }
-        state.epoch = first.epoch;
-        state.last = last.sequence;
-        state.before = before;
-        state.after = after;
-        state.forget_old_dated_topics();
-        Ok((made, unwritten))
+        Ok((unplaced, unwritten))
     }
 }
 
@@ -393,8 +432,8 @@ mod tests {
         records: &[OutRecord],
     ) -> Result<(Vec<(Target, OutRecord)>, SkippedMessages), Unconvertible> {
         let own = Target { by_key: true, others: ["dead".to_owned()].into(), ..Target::new("t", 7) };
-        let (made, unwritten) =
-            conversion.convert(records, &own, &BTreeMap::new(), &mut |_, _| Ok::<_, Unconvertible>(4))?;
+        let (made, unwritten) = conversion
+            .convert(records, &own, &BTreeMap::new(), &mut |topics| Ok::<_, Unconvertible>(vec![4; topics.len()]))?;
         let made = made.into_values().flat_map(|(at, records)| records.into_iter().map(move |r| (at.clone(), r)));
         let mut made: Vec<_> = made.collect();
         made.sort_by_key(|(_, record)| record.sequence);

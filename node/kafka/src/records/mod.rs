@@ -12,7 +12,7 @@ mod target;
 
 pub use crate::deprecated::records::*;
 pub use conversion::{Conversion, ConversionConfig, DeadLetters, SequenceCoverage};
-pub(crate) use conversion::{PartitionCounts, Refusal, Unconvertible};
+pub(crate) use conversion::{PartitionCounts, Refusal, Unconvertible, WantedTopics};
 pub use fault::{Fault, Origin};
 pub use partitioner::partition_of;
 pub use target::Target;

@@ -47,7 +47,7 @@ use crate::{
         staleness::StalenessDetector,
         topic::ensure,
     },
-    records::{ConversionConfig, Target},
+    records::{Target, WantedTopics},
 };
 
 /// Bounds how long a finished client lingers. rdkafka waits in whole milliseconds and spins for the remainder; the
@@ -285,30 +285,28 @@ impl ProducerClient {
         WriteError::of_streams(self.diagnosis().without_leader(batches)).unwrap_or_else(|| error.into())
     }
 
-    /// Returns a topic's partition count, creating the topic if there are settings for that. Cached, as other producers
+    /// Returns the partition count of each topic, creating those that have settings for that. Cached, as other producers
     /// also find new partitions late.
-    pub(super) fn partitions(
-        &mut self,
-        topic: &str,
-        conversion_config: Option<&ConversionConfig>,
-    ) -> Result<i32, Error> {
-        if let Some((count, _)) = self.partitions.get(topic).filter(|(_, at)| at.elapsed() < PARTITION_COUNT_TTL) {
-            return Ok(*count);
-        }
-        let creation = conversion_config.map(|conversion_config| {
-            TopicCreation::of(&conversion_config.topics, topic, conversion_config.message_bytes_max)
-        });
-        let found =
-            ensure(&self.options, [(topic.to_owned(), creation.unwrap_or(TopicCreation::NEVER))].into()).remove(topic);
-        let found = found.unwrap_or(Err(Error::Closed)).map_err(|error| match error {
-            Error::TopicMissing { topic, .. } if conversion_config.is_none() => {
-                Error::TopicMissing { topic, why: "no longer exists; create it".to_owned() }
+    pub(super) fn partitions(&mut self, topics: &WantedTopics<'_>) -> Result<Vec<i32>, Error> {
+        let is_older = |topic: &str, age| self.partitions.get(topic).is_none_or(|(_, at)| at.elapsed() >= age);
+        if topics.keys().any(|topic| is_older(topic, PARTITION_COUNT_TTL)) {
+            // Counts that expire soon are renewed too, so that they need no lookup of their own.
+            let due = topics.iter().filter(|(topic, _)| is_older(topic, PARTITION_COUNT_TTL / 2));
+            let creations = due.map(|(topic, config)| {
+                let creation = config.map(|it| TopicCreation::of(&it.topics, topic, it.message_bytes_max));
+                ((*topic).to_owned(), creation.unwrap_or(TopicCreation::NEVER))
+            });
+            for (topic, found) in ensure(&self.options, creations.collect()) {
+                let found = found.map_err(|error| match error {
+                    Error::TopicMissing { topic, .. } if topics.get(&*topic).is_some_and(Option::is_none) => {
+                        Error::TopicMissing { topic, why: "no longer exists; create it".to_owned() }
+                    }
+                    error => error,
+                })?;
+                self.partitions.insert(topic, (i32::try_from(found.partitions).unwrap_or(i32::MAX), Instant::now()));
             }
-            error => error,
-        });
-        let count = i32::try_from(found?.partitions).unwrap_or(i32::MAX);
-        self.partitions.insert(topic.to_owned(), (count, Instant::now()));
-        Ok(count)
+        }
+        topics.keys().map(|topic| self.partitions.get(*topic).map(|(count, _)| *count).ok_or(Error::Closed)).collect()
     }
 
     /// Returns true if the client holds many topics that it no longer writes to, or its settings no longer suit Kafka.

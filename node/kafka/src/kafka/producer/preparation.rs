@@ -109,13 +109,13 @@ fn convert(
     partitions: &mut PartitionCounts<'_, Error>,
 ) -> Result<(Vec<Batch>, SkippedMessages), Error> {
     let Some(conversion) = &batch.conversion else { return Ok((vec![batch.clone()], SkippedMessages::default())) };
-    let (made, unwritten) = conversion.convert(&batch.records, &batch.target, refused, &mut |topic, config| {
+    let (made, unwritten) = conversion.convert(&batch.records, &batch.target, refused, &mut |topics| {
         // All other topics were checked when the stream started.
-        if batch.target.dated.is_some() {
+        for topic in topics.keys().filter(|_| batch.target.dated.is_some()) {
             let checked = options.topics.access().check(conversion.connector(), TopicUse::Write, topic);
             checked.map_err(|why| Error::Rejected { what: "cannot write".to_owned(), why, record: None })?;
         }
-        partitions(topic, config)
+        partitions(topics)
     })?;
     let batch = |(target, records)| Batch {
         target: Arc::new(target),

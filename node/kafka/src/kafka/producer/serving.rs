@@ -150,9 +150,7 @@ fn serve(options: &Options, mut client: ProducerClient, inbox: &Receiver<Command
     while let Ok(command) = inbox.recv() {
         // Opening consumes `WarmProducer`, so no other command can arrive.
         let Command::Write(batches, ledgers, reply) = command else { continue };
-        let mut ready = match prepare(batches, &ledgers, options, &mut |topic, conversion_config| {
-            client.partitions(topic, conversion_config)
-        }) {
+        let mut ready = match prepare(batches, &ledgers, options, &mut |topics| client.partitions(topics)) {
             Ok(ready) if !ready.batches.is_empty() => ready,
             // No transaction has begun, so the producer is still usable.
             nothing => {
