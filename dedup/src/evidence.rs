@@ -312,12 +312,12 @@ pub(crate) struct Resume {
 }
 
 /// Rule 4: continues from the receive time of the reference's last frame, less the skew. Matches move that point forward.
-/// If the joining subscription had a backlog, `backlog_ms` is when that arrived. Any frame in it may precede the reference's last frame.
-pub(crate) fn resume(pair: &SamplePair, last_ms: u64, backlog_ms: Option<u64>) -> Resume {
+/// If the joining subscription had a backlog, `backlog_at_ms` is when that arrived. Any frame in it may precede the reference's last frame.
+pub(crate) fn resume(pair: &SamplePair, last_ms: u64, backlog_at_ms: Option<u64>) -> Resume {
     let SamplePair { joiner, reference, .. } = pair;
     let until = |at_ms: u64| joiner.samples.partition_point(|sample| sample.at_ms < at_ms);
     let earliest = until(last_ms.saturating_sub(SKEW_MS));
-    let latest = until(last_ms.max(backlog_ms.unwrap_or(0)).saturating_add(SKEW_MS + 1));
+    let latest = until(last_ms.max(backlog_at_ms.unwrap_or(0)).saturating_add(SKEW_MS + 1));
     let near =
         pair.anchors(|anchor| anchor.joiner < latest && pair.lag_ms(anchor).unsigned_abs() <= ANCHOR_SKEW_MS_MAX);
     let anchored = near.first().filter(|_| pair.is_concurrent).map_or(0, |anchor| anchor.joiner + 1);

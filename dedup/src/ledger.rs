@@ -39,6 +39,10 @@ pub struct Gap {
     pub to_ms: u64,
     /// The sequence of the last record before the gap; 0 if this owner has assigned none.
     pub after_sequence: u64,
+    /// The stream has resumed after this sequence, and has had no break since. It is less than `after_sequence` if this part of a gap
+    /// only waits for the subscription to take effect.
+    #[doc(hidden)]
+    pub resumed_sequence: u64,
     /// The subscription that continues the stream, if there is one.
     pub subscription: Option<SubscriptionId>,
 }
@@ -68,6 +72,8 @@ struct Claim {
     is_void: bool,
     /// The open gap has been reported ahead of this subscription's records.
     follows_report: bool,
+    /// When the subscription last supplied a record during a gap.
+    wrote_ms: u64,
 }
 
 impl Claim {
@@ -111,6 +117,8 @@ pub(crate) struct Ledger {
     /// How far the gap after `through_ms` has been reported, and the last sequence that was assigned by then.
     reported_ms: Option<u64>,
     reported_sequence: u64,
+    /// The sequence after which the stream has resumed during that gap, unless the records have had a break since.
+    resumed_sequence: Option<u64>,
     /// A record with a cursor has followed that report.
     has_cursor_after_report: bool,
     /// No claim can continue the complete period.
@@ -153,6 +161,7 @@ impl Ledger {
             is_closed: false,
             is_void: false,
             follows_report: false,
+            wrote_ms: 0,
         });
     }
 
@@ -245,7 +254,15 @@ impl Ledger {
         let is_ignored = self.has(LedgerBug::DiscardKeepsClaim);
         if let Some(claim) = self.claim_mut(id).filter(|_| !is_ignored) {
             claim.discarded_until_ms = claim.discarded_until_ms.max(before_ms);
+            if claim.follows_report {
+                self.break_records();
+            }
         }
+    }
+
+    /// Notes that the next record may not continue the last record.
+    pub(crate) fn break_records(&mut self) {
+        self.resumed_sequence = None;
     }
 
     /// Lets a claim outlast a discarded frame, and returns whether it does. `witness` was alive through `before_ms`, and was not
@@ -280,6 +297,7 @@ impl Ledger {
         claim.is_void = true;
         claim.through_ms = claim.through_ms.min(since_ms);
         claim.waiting.clear();
+        self.break_records();
         for other in &mut self.claims {
             if let Some((_, before_ms)) = other.excused.take_if(|(witness, ms)| *witness == id && since_ms < *ms) {
                 other.discarded_until_ms = other.discarded_until_ms.max(before_ms);
@@ -392,12 +410,19 @@ impl Ledger {
         if !self.is_interrupted {
             return;
         }
+        let followers = self.claims.iter().filter(|claim| claim.follows_report && !claim.is_void);
+        let wrote_ms = followers.map(|claim| claim.wrote_ms).max();
         if let Some(claim) = id.and_then(|id| self.claim_mut(id)) {
+            claim.wrote_ms = position.now_ms;
             if std::mem::replace(&mut claim.follows_report, true) {
                 return;
             }
             if claim.may_grow() && claim.resumes_ms() < u64::MAX {
                 to_ms = claim.resumes_ms();
+            }
+            // A subscription that has taken effect while another subscription was writing continues that one's records.
+            if claim.is_void || wrote_ms < Some(claim.begins_ms()) {
+                self.resumed_sequence = (!claim.is_void).then_some(position.assigned);
             }
         }
         self.report(to_ms, id, position.assigned);
@@ -416,7 +441,8 @@ impl Ledger {
         let Some(from_ms) = self.reported_ms.or(self.through_ms) else { return };
         let to_ms = to_ms.max(from_ms);
         if (to_ms > from_ms || self.reported_ms.is_none()) && !self.has(LedgerBug::NoGaps) {
-            self.gaps.push(Gap { from_ms, to_ms, after_sequence, subscription });
+            let resumed_sequence = self.resumed_sequence.unwrap_or(after_sequence);
+            self.gaps.push(Gap { from_ms, to_ms, after_sequence, resumed_sequence, subscription });
         }
         self.reported_ms = Some(to_ms);
         self.reported_sequence = after_sequence;
@@ -425,6 +451,7 @@ impl Ledger {
     /// Forgets what has been reported, because the complete period has moved.
     fn close_report(&mut self) {
         self.reported_ms = None;
+        self.resumed_sequence = None;
         self.has_cursor_after_report = false;
         for claim in &mut self.claims {
             claim.follows_report = false;

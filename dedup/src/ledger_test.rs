@@ -79,6 +79,30 @@ fn a_gap_whose_end_is_unknown_is_extended_while_records_are_written() {
 }
 
 #[test]
+fn the_stream_resumes_with_its_first_subscription_unless_the_second_may_follow_a_break() {
+    // The first subscription writes from 2,000, and is not known to take effect. The second takes effect at 6,100, and writes at 7,000.
+    let resumed_sequence = |first_wrote_ms, disturb: fn(&mut Ledger)| {
+        let mut ledger = Ledger::default();
+        ledger.continue_from(1_000);
+        [FIRST, SECOND].into_iter().for_each(|id| ledger.open(id, 2_000));
+        ledger.subscribed(SECOND, 2_100);
+        ledger.update(Position { now_ms: 2_000, assigned: 3 });
+        ledger.before_writing(Some(FIRST), Position { now_ms: 2_000, assigned: 3 });
+        ledger.before_writing(Some(FIRST), Position { now_ms: first_wrote_ms, assigned: 8 });
+        disturb(&mut ledger);
+        ledger.before_writing(Some(SECOND), Position { now_ms: 7_000, assigned: 9 });
+        let last = ledger.take_gaps().pop().unwrap();
+        assert_eq!((last.to_ms, last.after_sequence), (6_100, 9));
+        last.resumed_sequence
+    };
+    assert_eq!(resumed_sequence(6_100, |_| ()), 3);
+    assert_eq!(resumed_sequence(6_099, |_| ()), 9, "the first subscription may have ended too early");
+    assert_eq!(resumed_sequence(6_100, Ledger::break_records), 9);
+    assert_eq!(resumed_sequence(6_100, |ledger| ledger.discarded(FIRST, 5_000)), 9);
+    assert_eq!(resumed_sequence(6_100, |ledger| ledger.distrust(FIRST, 5_000)), 9);
+}
+
+#[test]
 fn a_gap_grows_while_only_a_distrusted_subscription_delivers() {
     let mut ledger = begun();
     ledger.distrust(FIRST, 1_000);

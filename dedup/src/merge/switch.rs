@@ -229,6 +229,7 @@ impl<P> Merge<P> {
             self.notify(Notice::Aligned { subscription, after_frames });
         }
         self.ledger.update(self.position());
+        self.ledger.break_records();
         self.before_writing(subscription);
         self.replay(side, frames);
     }
@@ -270,8 +271,8 @@ impl<P> Merge<P> {
         let known = comparison.frames().zip(&comparison.reference).flat_map(keyed).collect();
         let silent_since_ms = self.joining(side).and_then(|joining| joining.reference_silent_since_ms);
         let last_ms = last_ms.min(silent_since_ms.unwrap_or(u64::MAX));
-        let backlog_ms = self.has_backlog_from(side, last_ms).then_some(comparison.opened_ms);
-        (resume(&comparison.pair, last_ms, backlog_ms), known)
+        let backlog_at_ms = self.has_backlog_from(side, last_ms).then_some(comparison.opened_ms);
+        (resume(&comparison.pair, last_ms, backlog_at_ms), known)
     }
 
     /// Returns whether a frame of this side that arrives at this time may be part of a preamble.

@@ -185,6 +185,21 @@ fn a_gap_that_was_reported_in_parts_ends_at_its_last_new_subscription() {
 }
 
 #[test]
+fn a_subscription_that_joins_after_the_stream_has_resumed_leaves_the_book_valid() {
+    let [after_record, resumed_after_record, ends_after_record] = [2, 2, 5].map(|sequence| Some((1, sequence)));
+    let outage = GapRecord::new(15, 90, GapCause::NotSubscribed);
+    let mut gaps =
+        [CoverageRow::of_gap(&GapRecord { after_record, resumed_after_record, ends_after_record, ..outage })];
+    let mut firsts = FirstRecords::default();
+    (1..).zip([1, 1, 2, 2, 3, 3]).for_each(|(sequence, id)| firsts.note(id, (1, sequence)));
+    firsts.locate(&mut gaps[0]);
+    let mut continuity = Continuity::new(&gaps, "A");
+    let kind = |sequence| if [1, 3].contains(&sequence) { Kind::Snapshot } else { Kind::Live };
+    assert_eq!(Vec::from_iter((1..=6).filter(|n| continuity.take(&row(kind(*n), *n, "u1", None, 10 * n)))), [3]);
+    assert_eq!(continuity.without_book(&(10..100)), [Range { start: 15, end: 30 }]);
+}
+
+#[test]
 fn a_filled_trade_precedes_the_updates_after_its_outage_although_its_hole_ends_later() {
     let hole = CoverageRow::of_gap(&GapRecord::new(900, 5_000, GapCause::MissingNumbers));
     let outage = CoverageRow { ends_after_record: Some((1, 1)), ..gap(1_000..6_000, 1, 1) };

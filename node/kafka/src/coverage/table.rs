@@ -64,7 +64,7 @@ pub struct CoverageRow {
     pub state: PeriodState,
     /// For a gap, the offset of the first record that reports it, by topic and partition.
     pub offsets: BTreeMap<(String, i32), i64>,
-    /// The stream's last records at the first and at the last report of a gap, if they are known.
+    /// The stream's last records at the first report of a gap and before its last break, if they are known.
     pub after_record: Option<RecordOrder>,
     pub ends_after_record: Option<RecordOrder>,
     /// The gap has not ended yet.
@@ -136,7 +136,7 @@ impl CoverageRow {
         Self {
             offsets: offsets.collect(),
             after_record: gap.after_record,
-            ends_after_record: gap.after_record.and(gap.after_record.max(gap.ends_after_record)),
+            ends_after_record: gap.after_record.and(gap.last_break()),
             symbols: gap.symbols.iter().map(ToString::to_string).collect(),
             covers: gap.covers.clone(),
             has_books: gap.has_books,

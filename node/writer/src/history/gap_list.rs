@@ -58,6 +58,7 @@ impl GapRecord {
         self.from_ms = self.from_ms.min(next.from_ms);
         self.to_ms = self.to_ms.max(next.to_ms);
         let last = self.after_record.max(self.ends_after_record).max(next.after_record).max(next.ends_after_record);
+        self.resumed_after_record = self.last_break().max(next.last_break()).filter(|record| Some(*record) < last);
         (self.after_record, self.begun_by_record) =
             joined_start((self.after_record, self.begun_by_record), (next.after_record, next.begun_by_record));
         self.ends_after_record = last.filter(|_| last != self.after_record);

@@ -227,6 +227,9 @@ pub struct GapRecord {
     /// A record after `after_record` that still precedes its end, if one is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ends_after_record: Option<RecordOrder>,
+    /// The stream has resumed after this record, before the gap's last report. No symbol lacks a message after its next record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resumed_after_record: Option<RecordOrder>,
     /// The first record of each partition that lists the gap.
     pub offsets: TopicOffsets,
     /// The revision of the connector's configuration.
@@ -265,6 +268,7 @@ impl Default for GapRecord {
             after_record: None,
             begun_by_record: None,
             ends_after_record: None,
+            resumed_after_record: None,
             offsets: TopicOffsets::new(),
             revision: 0,
             filled: false,
@@ -297,6 +301,11 @@ impl GapRecord {
 
     pub fn period(&self) -> Range<u64> {
         self.from_ms..self.to_ms
+    }
+
+    /// Returns the last record after which the stream's records may have a break because of this gap.
+    pub fn last_break(&self) -> Option<RecordOrder> {
+        self.resumed_after_record.or(self.after_record.max(self.ends_after_record))
     }
 
     /// Returns whether an archive can fill it. Kafka would reject the same records again, and archives have no book updates.
@@ -438,6 +447,7 @@ mod tests {
             r#""revision":3,"lists":{"A":[[10,40]],"A,B":[[35,80]]},"gaps":[{"from_ms":20,"to_ms":30,"cause":"symbol_refused","symbols":["A"],"after_record":[7,2],"begun_by_record":[7,3],"ends_after_record":[7,3]}],"venue_ahead_ms":70,"late":[{"from_ms":21,"to_ms":29,"start_offsets":{"t":{"0":4}},"end_offsets":{"t":{"0":8}}}]"#,
         );
         let with_listed = gap.replace(r#""numbers""#, r#""listed":["A","B"],"numbers""#);
+        let with_listed = with_listed.replace(r#""offsets""#, r#""resumed_after_record":[7,2],"offsets""#);
         let of_market = with(
             description,
             r#""due_since_ms":4,"archive_age_ms":9,"writes_all":true,"counts_by_one":true,"update_start":["/U",0],"book_number_field":"/n""#,

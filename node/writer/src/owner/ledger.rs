@@ -19,6 +19,8 @@ pub(crate) struct Gap {
     pub(crate) to_ms: u64,
     /// The sequence of the last record before the gap.
     pub(crate) after_sequence: u64,
+    /// The stream has resumed after this sequence, and has had no break since.
+    pub(crate) resumed_sequence: u64,
     /// Maximum number of messages duplicated around the gap, if the subscriptions overlapped without being aligned.
     pub(crate) duplicates_max: u64,
     /// The subscription that is written after the gap, if known.
@@ -159,6 +161,7 @@ impl StreamOwner {
                 from_ms,
                 to_ms,
                 after_sequence: gap.after_sequence,
+                resumed_sequence: gap.resumed_sequence,
                 duplicates_max: std::mem::take(&mut self.duplicates_max),
                 subscription: gap.subscription,
             });

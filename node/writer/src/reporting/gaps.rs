@@ -19,13 +19,13 @@ const NAMED_SYMBOLS_MAX: usize = 20;
 
 impl StreamReporter {
     pub(crate) fn gap(&mut self, gap: Gap, now: Now) {
-        let Gap { from_ms, to_ms, after_sequence, duplicates_max, subscription } = gap;
+        let Gap { from_ms, to_ms, after_sequence, resumed_sequence, duplicates_max, subscription } = gap;
         self.count_gap(now);
         let after_record = Some((self.report.epoch.0, after_sequence));
-        self.log(
-            GapRecord { from_ms, to_ms, cause: GapCause::NotSubscribed, after_record, ..GapRecord::default() },
-            after_sequence,
-        );
+        let resumed_after_record =
+            (resumed_sequence < after_sequence).then_some((self.report.epoch.0, resumed_sequence));
+        let record = GapRecord { from_ms, to_ms, cause: GapCause::NotSubscribed, ..GapRecord::default() };
+        self.log(GapRecord { after_record, resumed_after_record, ..record }, after_sequence);
         let mut text = format!(
             "no subscription is known to have covered the feed {}: messages may be missing",
             between(from_ms, to_ms)

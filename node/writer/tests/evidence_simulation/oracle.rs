@@ -35,6 +35,8 @@ pub(crate) struct Tally {
     /// The number of messages that fills have written.
     pub(crate) written: u64,
     pub(crate) books: u64,
+    /// The gaps that were still being reported after the stream had resumed.
+    resumptions: u64,
     /// The runs that end with a message that is missing from a filled gap under each of the two exceptions.
     skipped_in_the_middle: u64,
     denied_at_an_end: u64,
@@ -50,6 +52,7 @@ impl Tally {
         self.requests += other.requests;
         self.written += other.written;
         self.books += other.books;
+        self.resumptions += other.resumptions;
         self.skipped_in_the_middle += other.skipped_in_the_middle;
         self.denied_at_an_end += other.denied_at_an_end;
     }
@@ -198,8 +201,32 @@ impl Cluster {
             self.violate(format!("a filled gap lacks {lost}"));
         }
         if is_final {
+            self.judge_resumptions(&history);
             (self.oracle.tally.skipped_in_the_middle, self.oracle.tally.denied_at_an_end) =
                 (skipped.into(), denied.into());
+        }
+    }
+
+    /// Checks that a gap lacks no message of a symbol after the symbol's first record since the stream has resumed.
+    fn judge_resumptions(&mut self, history: &History) {
+        let gaps = || history.gaps().map(|(gap, _)| gap);
+        for (gap, resumed) in gaps().filter_map(|gap| Some((gap, gap.resumed_after_record?))) {
+            self.oracle.tally.resumptions += 1;
+            let records = self.kafka.records.iter().map(|stored| &stored.record);
+            let records = records.filter(|it| it.subscription != 0 && (it.epoch, it.sequence) > resumed);
+            let mut firsts = HashMap::new();
+            for &index in records.filter_map(|record| self.venue.by_payload.get(&record.payload)) {
+                let Message { symbol, is_trade, .. } = self.venue.messages[index];
+                firsts.entry((symbol, is_trade)).or_insert(index);
+            }
+            let lost = self.venue.messages.iter().enumerate().find(|(index, it)| {
+                let is_later = firsts.get(&(it.symbol, it.is_trade)).is_some_and(|first| first < index);
+                let is_lost = !it.is_omitted && self.oracle.written.get(index) != Some(&true);
+                is_later && is_lost && gaps().filter(|other| concerns(other, it)).eq([gap])
+            });
+            if let Some(lost) = lost.map(|(_, message)| text(message)) {
+                self.violate(format!("the stream is said to have resumed before it lost {lost}"));
+            }
         }
     }
 
