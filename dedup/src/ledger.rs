@@ -410,8 +410,10 @@ impl Ledger {
         if !self.is_interrupted {
             return;
         }
-        let followers = self.claims.iter().filter(|claim| claim.follows_report && !claim.is_void);
-        let wrote_ms = followers.map(|claim| claim.wrote_ms).max();
+        if !self.continues_records(id) {
+            let is_trusted = id.and_then(|id| self.claim(id)).is_some_and(|claim| !claim.is_void);
+            self.resumed_sequence = is_trusted.then_some(position.assigned);
+        }
         if let Some(claim) = id.and_then(|id| self.claim_mut(id)) {
             claim.wrote_ms = position.now_ms;
             if std::mem::replace(&mut claim.follows_report, true) {
@@ -420,12 +422,15 @@ impl Ledger {
             if claim.may_grow() && claim.resumes_ms() < u64::MAX {
                 to_ms = claim.resumes_ms();
             }
-            // A subscription that has taken effect while another subscription was writing continues that one's records.
-            if claim.is_void || wrote_ms < Some(claim.begins_ms()) {
-                self.resumed_sequence = (!claim.is_void).then_some(position.assigned);
-            }
         }
         self.report(to_ms, id, position.assigned);
+    }
+
+    /// Returns whether a subscription has been writing during the open gap, or took effect while another subscription was.
+    fn continues_records(&self, id: Option<SubscriptionId>) -> bool {
+        let Some(claim) = id.and_then(|id| self.claim(id)).filter(|claim| !claim.is_void) else { return false };
+        let mut followers = self.claims.iter().filter(|other| other.follows_report && !other.is_void);
+        claim.follows_report || followers.any(|other| other.wrote_ms >= claim.begins_ms())
     }
 
     /// Extends an open gap to the first record with a cursor. A replay that reaches this record ends the gap, but proves nothing
@@ -441,7 +446,8 @@ impl Ledger {
         let Some(from_ms) = self.reported_ms.or(self.through_ms) else { return };
         let to_ms = to_ms.max(from_ms);
         if (to_ms > from_ms || self.reported_ms.is_none()) && !self.has(LedgerBug::NoGaps) {
-            let resumed_sequence = self.resumed_sequence.unwrap_or(after_sequence);
+            let resumed_sequence =
+                self.resumed_sequence.filter(|_| self.continues_records(subscription)).unwrap_or(after_sequence);
             self.gaps.push(Gap { from_ms, to_ms, after_sequence, resumed_sequence, subscription });
         }
         self.reported_ms = Some(to_ms);

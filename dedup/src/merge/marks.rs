@@ -99,6 +99,10 @@ impl<P> Merge<P> {
         let id = own.map(|own| own.id);
         // The frames that were taken over follow the gap.
         self.ledger.before_writing(id, Position { assigned: 0, ..self.position() });
+        if self.position().assigned > 0 {
+            // They may be of an earlier subscription.
+            self.ledger.break_records();
+        }
         self.collect_gaps();
     }
 

@@ -64,6 +64,7 @@ fn a_misbehaving_archive_causes_no_false_claim_and_no_duplicate() {
 #[test]
 fn the_seeds_that_have_exposed_a_defect_pass() {
     for (mode, seed, case) in [
+        (Mode::Misbehaving, 3_905, "a second outage ends with a subscription that has not written yet"),
         (Mode::Misbehaving, 17_687, "retention has removed the records of a requested period"),
         (Mode::Misbehaving, 19_897, "an answer ends before the last record that precedes the gap"),
         (Mode::Recovering, 9_423, "a divided request by cursor reaches to the present"),
