@@ -91,7 +91,7 @@ fn the_stream_resumes_with_its_first_subscription_unless_the_second_may_follow_a
         ledger.before_writing(Some(FIRST), Position { now_ms: first_wrote_ms, assigned: 8 });
         disturb(&mut ledger);
         ledger.before_writing(Some(SECOND), Position { now_ms: 7_000, assigned: 9 });
-        let last = ledger.take_gaps().pop().unwrap();
+        let last = ledger.take_gaps().pop().expect("a gap");
         assert_eq!((last.to_ms, last.after_sequence), (6_100, 9));
         last.resumed_sequence
     };
