@@ -32,7 +32,8 @@ CREATE OR REPLACE VIEW incremental_book_L2 AS
 SELECT exchange, symbol, timestamp, local_timestamp, is_snapshot, side, price, amount FROM dated_book_L2;
 
 -- A symbol's order book at a time, best levels first: FROM book_at('BTCUSDT', '2026-01-05 14:30:00Z');
--- It has no rows if the book is not known then: after a gap, or without a snapshot on that day or the `days` before.
+-- It has no rows if the book is not known then: after a gap, after the symbol's last row, or without a snapshot on that day
+-- or the `days` before.
 CREATE OR REPLACE MACRO book_at(name, moment, days := 1) AS TABLE
 WITH received AS MATERIALIZED (
     SELECT
@@ -67,6 +68,9 @@ WITH received AS MATERIALIZED (
 ), breaks AS (
     SELECT own.place FROM own, base, latest WHERE after_gap AND own.place > base.place
         AND own.place <= if(latest.time = moment::TIMESTAMPTZ, latest.place, coalesce((SELECT min(place) FROM following), latest.place))
+    UNION ALL
+    -- Only the symbol's next row shows whether a gap has begun.
+    SELECT place FROM latest WHERE time < moment::TIMESTAMPTZ AND NOT EXISTS (FROM following)
     UNION ALL
     SELECT place FROM applied
     QUALIFY previous_number(payload) > coalesce(lag(update_number(payload)) OVER (ORDER BY place), number)

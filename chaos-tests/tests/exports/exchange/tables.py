@@ -11,6 +11,7 @@ from market import TOP, apply, top
 
 BOOKS_PER_SYMBOL = 4
 SYMBOLS_MAX = 6
+HOUR_MS = 3_600_000
 
 
 def judge_dataset(exchange, query):
@@ -68,6 +69,8 @@ def compare_books(exchange, database, from_ms, to_ms):
                 faults.append(f"the book of {name} at {ms} is {book}, and not {latest[ms].top}")
         if times and book and replayed(database, name) != latest[times[-1]].top:
             faults.append(f"the updates of {name} end with {replayed(database, name)}, and not with {latest[times[-1]].top}")
+        if book_at(database, name, (to_ms + HOUR_MS) * 1000):
+            faults.append(f"the book of {name} is known an hour after the dataset's end")
     return known, faults
 
 
