@@ -4,10 +4,7 @@
 //! It runs after the merge, so duplicates are recognised by what the feed sent. A chain uses no clock and no
 //! randomness, so a message rewritten after a takeover becomes the same record on another node. There is no I/O here.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use twinfeed_dedup::SubscriptionId;
@@ -21,7 +18,10 @@ use twinfeed_writer::{
     record::{Converted, OutRecord},
 };
 
-use super::{event_time, fault::Fault, key_and_headers::KeyAndHeaderRules, partitioner::partition_of, target::Target};
+use super::{
+    event_time, fault::Fault, key_and_headers::KeyAndHeaderRules, partitioner::partition_of,
+    sequence_coverage::SequenceCoverage, target::Target,
+};
 
 /// The configuration for turning a stream's messages into records.
 #[derive(Debug, Clone)]
@@ -62,72 +62,6 @@ pub struct Conversion {
     coverage: SequenceCoverage,
     partition: Option<PartitionChoice>,
     key_and_headers: Option<Arc<KeyAndHeaderRules>>,
-}
-
-/// The last sequence number that a stream's records account for. It outlives configurations and producers, because messages
-/// filtered at the end of one write are accounted for by the next.
-#[derive(Debug, Clone, Default)]
-pub struct SequenceCoverage(Arc<Mutex<CoverageState>>);
-
-#[derive(Debug, Clone, Default)]
-struct CoverageState {
-    epoch: u64,
-    /// Last sequence of the last converted write, which may have to be converted again, whole or in part.
-    last: u64,
-    before: CoveredSequences,
-    after: CoveredSequences,
-    /// The other topics that are known to have existed, by the number of their partition 0. They are never created.
-    existing: BTreeSet<i32>,
-}
-
-/// The last sequence accounted for in each partition, keyed by the partition's number in acks.
-type CoveredSequences = BTreeMap<i32, u64>;
-
-/// Maximum number of partitions of time-based topics to remember. The most recently written are kept.
-const DATED_PARTITIONS_MAX: usize = 4_096;
-
-impl SequenceCoverage {
-    /// Notes that the partitions with these numbers have existed. If their topics are missing later, they were deleted.
-    pub fn have_existed(&self, numbers: impl Iterator<Item = i32>) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        state.existing.extend(numbers.filter_map(Target::first_of_topic));
-    }
-
-    /// Notes records found in the topics, each as partition number, epoch and sequence. If they are part of the last
-    /// write, its other records account only for what follows them when they are converted again.
-    pub fn are_committed(&self, records: impl Iterator<Item = (i32, u64, u64)>) {
-        let state = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        for (number, _, sequence) in records.filter(|(_, epoch, _)| *epoch == state.epoch) {
-            for covered in [&mut state.before, &mut state.after] {
-                let through = covered.entry(number).or_default();
-                *through = sequence.max(*through);
-            }
-        }
-    }
-}
-
-impl CoverageState {
-    /// Returns the sequences accounted for by the writes before the one that starts with `first`.
-    fn before(&self, first: &OutRecord) -> CoveredSequences {
-        if self.epoch != first.epoch {
-            CoveredSequences::new()
-        } else if first.sequence <= self.last {
-            self.before.clone()
-        } else {
-            self.after.clone()
-        }
-    }
-
-    fn forget_old_dated_topics(&mut self) {
-        while self.after.range(..0).nth(DATED_PARTITIONS_MAX).is_some()
-            && let Some((&oldest, _)) = self.after.range(..0).min_by_key(|(_, through)| **through)
-        {
-            self.after.remove(&oldest);
-        }
-        if self.existing.range(..0).nth(DATED_PARTITIONS_MAX).is_some() {
-            self.existing.retain(|number| *number >= 0);
-        }
-    }
 }
 
 /// A message that cannot become a record and may not be skipped.
@@ -179,7 +113,7 @@ struct Unplaced<'a> {
     converted: Converted,
     choice: Option<PartitionChoice>,
     /// It goes to the stream's own partition, so its topic's partition count is not needed.
-    stays: bool,
+    has_own_partition: bool,
 }
 
 /// Converted records, keyed by the partition's number in acks.
@@ -223,11 +157,11 @@ impl Conversion {
         let (Some(first), Some(last)) = (records.first(), records.last()) else { return Ok(Default::default()) };
         let config = &*self.config;
         let (unplaced, unwritten) = self.convert_messages(records, own, refused)?;
-        let mut state = self.coverage.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.coverage.lock();
 
         // All topics are looked up at once, because a write can go to a thousand topics.
         let mut first_numbers = BTreeMap::new();
-        for Unplaced { topic, .. } in unplaced.iter().filter(|it| !it.stays) {
+        for Unplaced { topic, .. } in unplaced.iter().filter(|it| !it.has_own_partition) {
             if !first_numbers.contains_key(topic) {
                 first_numbers.insert(Arc::clone(topic), own.number_of(topic, 0));
             }
@@ -244,8 +178,8 @@ impl Conversion {
         let before = state.before(first);
         let mut after = before.clone();
         let mut made = RecordsByPartition::new();
-        for Unplaced { record, topic, payload, converted, choice, stays } in unplaced {
-            let (first_number, partition) = if stays {
+        for Unplaced { record, topic, payload, converted, choice, has_own_partition } in unplaced {
+            let (first_number, partition) = if has_own_partition {
                 (0, own.partition)
             } else {
                 let (first_number, count) = topics[&topic];
@@ -261,11 +195,7 @@ impl Conversion {
             let timestamp_ms = config.timestamp_ms(record);
             records.push(OutRecord { payload, converted, timestamp_ms, ..record.clone() });
         }
-        state.epoch = first.epoch;
-        state.last = last.sequence;
-        state.before = before;
-        state.after = after;
-        state.forget_old_dated_topics();
+        state.note_write(last, before, after);
         Ok((made, unwritten))
     }
 
@@ -306,8 +236,8 @@ impl Conversion {
                 .headers
                 .extend(rules.iter().filter(|_| !record.is_notice).flat_map(|rules| rules.headers(record)));
             converted.key = converted.key.or_else(|| rules.filter(|_| is_message)?.key(record));
-            let stays = *topic == *own.topic && converted.key.is_none() && choice.is_none();
-            unplaced.push(Unplaced { record, topic, payload, converted, choice, stays });
+            let has_own_partition = *topic == *own.topic && converted.key.is_none() && choice.is_none();
+            unplaced.push(Unplaced { record, topic, payload, converted, choice, has_own_partition });
         }
         Ok((unplaced, unwritten))
     }

@@ -8,11 +8,13 @@ mod fault;
 #[doc(hidden)]
 pub mod key_and_headers;
 mod partitioner;
+mod sequence_coverage;
 mod target;
 
 pub use crate::deprecated::records::*;
-pub use conversion::{Conversion, ConversionConfig, DeadLetters, SequenceCoverage};
+pub use conversion::{Conversion, ConversionConfig, DeadLetters};
 pub(crate) use conversion::{PartitionCounts, Refusal, Unconvertible, WantedTopics};
 pub use fault::{Fault, Origin};
 pub use partitioner::partition_of;
+pub use sequence_coverage::SequenceCoverage;
 pub use target::Target;
