@@ -40,7 +40,7 @@ pub(super) fn absences(subscribed: &Intervals) -> Vec<CoverageRow> {
 
 /// Returns whether a row that is not filled was written after all that the gap lacks.
 pub(super) fn follows(row: &Row, gap: &CoverageRow) -> bool {
-    !gap.is_open && gap.ends_after_record.map_or(row.received_us / 1_000 >= gap.to_ms, |last| row.order > last)
+    !gap.is_open && gap.last_break.map_or(row.received_us / 1_000 >= gap.to_ms, |last| row.order > last)
 }
 
 /// Returns whether a row that is not filled was written before all that the gap lacks.
@@ -63,10 +63,10 @@ impl FirstRecords {
     /// taken effect, but a symbol lacks nothing after its first message there, which may be its only snapshot. If no new subscription
     /// follows the first report, the loss was noticed late, and only the gap's time says where it begins.
     pub(super) fn locate(&self, gap: &mut CoverageRow) {
-        let Some((first, last)) = gap.after_record.zip(gap.ends_after_record) else { return };
+        let Some((first, last)) = gap.after_record.zip(gap.last_break) else { return };
         let changes = self.0.values().map(|&(epoch, sequence)| (epoch, sequence.saturating_sub(1)));
         match changes.filter(|after| (first..=last).contains(after)).max() {
-            Some(after) => gap.ends_after_record = Some(after),
+            Some(after) => gap.last_break = Some(after),
             None => gap.after_record = None,
         }
     }

@@ -170,7 +170,7 @@ fn a_book_is_invalid_until_its_first_snapshot_and_from_each_of_its_gaps_until_th
 fn a_gap_that_was_reported_in_parts_ends_at_its_last_new_subscription() {
     // The records 3 to 5 were written between the first report and the last.
     let flagged = |subscriptions: [u64; 7]| {
-        let mut gaps = [CoverageRow { ends_after_record: Some((1, 5)), ..gap(15..90, 2, 0) }];
+        let mut gaps = [CoverageRow { last_break: Some((1, 5)), ..gap(15..90, 2, 0) }];
         let mut firsts = FirstRecords::default();
         (1..).zip(subscriptions).for_each(|(sequence, id)| firsts.note(id, (1, sequence)));
         firsts.locate(&mut gaps[0]);
@@ -202,7 +202,7 @@ fn a_subscription_that_joins_after_the_stream_has_resumed_leaves_the_book_valid(
 #[test]
 fn a_filled_trade_precedes_the_updates_after_its_outage_although_its_hole_ends_later() {
     let hole = CoverageRow::of_gap(&GapRecord::new(900, 5_000, GapCause::MissingNumbers));
-    let outage = CoverageRow { ends_after_record: Some((1, 1)), ..gap(1_000..6_000, 1, 1) };
+    let outage = CoverageRow { last_break: Some((1, 1)), ..gap(1_000..6_000, 1, 1) };
     let topic = [row(Kind::Live, 2, "u1", Some(3_000), 3_010), row(Kind::Filled, 3, "t7", Some(2_000), 9_000)];
     assert_eq!(exported(&stream(true), &topic, &[hole, outage], 0..10_000, None).0, ["t7", "u1"]);
 }

@@ -66,7 +66,7 @@ pub struct CoverageRow {
     pub offsets: BTreeMap<(String, i32), i64>,
     /// The stream's last records at the first report of a gap and before its last break, if they are known.
     pub after_record: Option<RecordOrder>,
-    pub ends_after_record: Option<RecordOrder>,
+    pub last_break: Option<RecordOrder>,
     /// The gap has not ended yet.
     pub is_open: bool,
     /// The gap concerns only these symbols. It is empty if it concerns all.
@@ -116,7 +116,7 @@ impl CoverageRow {
             state,
             offsets: BTreeMap::new(),
             after_record: None,
-            ends_after_record: None,
+            last_break: None,
             is_open: false,
             symbols: BTreeSet::new(),
             covers: String::new(),
@@ -136,7 +136,7 @@ impl CoverageRow {
         Self {
             offsets: offsets.collect(),
             after_record: gap.after_record,
-            ends_after_record: gap.after_record.and(gap.last_break()),
+            last_break: gap.after_record.and(gap.last_break()),
             symbols: gap.symbols.iter().map(ToString::to_string).collect(),
             covers: gap.covers.clone(),
             has_books: gap.has_books,
@@ -158,7 +158,7 @@ impl CoverageRow {
             *first = offset.min(*first);
         }
         self.after_record = self.after_record.min(later.after_record);
-        self.ends_after_record = self.after_record.and(self.ends_after_record.max(later.ends_after_record));
+        self.last_break = self.after_record.and(self.last_break.max(later.last_break));
         self.is_open |= later.is_open;
         self.has_books |= later.has_books;
         self.written = self.written.saturating_add(later.written);
