@@ -32,7 +32,8 @@ pub struct SyntheticRecording {
     pub cluster: String,
     connector: String,
     producer: BaseProducer,
-    began_ms: u64,
+    /// When its first subscription took effect. By default that is the time of its creation.
+    pub began_ms: u64,
     records: u64,
     ends: [u64; PARTITIONS],
     /// The entries `late` of the checkpoint.

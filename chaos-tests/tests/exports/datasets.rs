@@ -350,3 +350,17 @@ fn parts_that_wait_for_a_new_connector_are_reported_as_missing() {
         expect_code(&mut past.command(&format!("--into data --every 10s --to {}", time(past.from_ms + 20_000))), 1);
     assert!(printed.contains("another export may help") && past.parts().is_empty(), "{printed}");
 }
+
+#[test]
+fn the_time_before_the_first_subscription_is_excused_only_if_it_is_short() {
+    for (first_minute, code) in [(4, 0), (6, 1), (130, 1)] {
+        let mut past = Past::start();
+        past.recording.began_ms = past.at_ms(first_minute);
+        past.record(first_minute..180, 0);
+        past.checkpoint(200);
+        let printed = past.export(code);
+        let mut days = printed.lines().filter(|line| line.contains(" parts, "));
+        assert_eq!(days.next().unwrap().contains("INCOMPLETE (waiting cannot help)"), code == 1, "{printed}");
+        assert_eq!(days.next().unwrap().contains("INCOMPLETE"), first_minute > 120, "{printed}");
+    }
+}

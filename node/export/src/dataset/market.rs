@@ -37,7 +37,8 @@ use crate::{
 
 /// A round goes on after a part has failed, so that one part cannot hold up all others. It ends after this many failures.
 const FAILURES_MAX: usize = 3;
-/// The first part waits this long for the subscriptions of a new recording to take effect.
+/// The subscriptions of a new recording have this long to take effect. The first part waits for them, and a longer delay makes its
+/// parts incomplete.
 const START_MS_MAX: u64 = 300_000;
 
 pub(super) struct Market {
@@ -119,8 +120,7 @@ impl Market {
             return Ok(());
         }
 
-        let is_from_start = self.horizon.began_ms == Some(window.start);
-        let question = Question { is_from_start, ..self.args.question(window.clone(), now_ms) };
+        let question = self.question(window.clone(), now_ms);
         let progress = Progress::begin("Checking the coverage", 0, self.args.quiet);
         let evidence =
             evidence::gather(&self.args, topics, catalog, window.start.saturating_sub(MARGIN_MS), &question)?;
@@ -132,6 +132,12 @@ impl Market {
         let ends = topics.settled_ends(&firsts)?;
         drop(progress);
         self.write_parts(&Round { topics, firsts, evidence, ends, now_ms: wall_ms() }, question)
+    }
+
+    fn question(&self, window: Range<u64>, now_ms: u64) -> Question {
+        let is_from_start = self.horizon.began_ms == Some(window.start);
+        let start_deadline_ms = Some(window.start.saturating_add(START_MS_MAX));
+        Question { is_from_start, start_deadline_ms, ..self.args.question(window, now_ms) }
     }
 
     fn read_directory(&mut self, streams: &[RecordedStream]) -> Result<()> {
@@ -251,8 +257,7 @@ impl Market {
         let Some(evidence) = round.evidence.within(&period, args) else { return Ok(None) };
         let (path, failure) = (self.store.files.data_path(start_ms), self.store.failure());
         let (start, is_from_start) = (Start::of(topics, firsts, period.start)?, began_ms.is_some());
-        let question =
-            Question { is_from_start, excuses_start: !outlook.lacks_start, ..args.question(period, *now_ms) };
+        let question = Question { excuses_start: !outlook.lacks_start, ..self.question(period, *now_ms) };
         let export = Export {
             args,
             topics,

@@ -33,6 +33,8 @@ pub struct Question {
     pub kinds: Vec<MessageKind>,
     /// The window begins with the recording, whenever that took effect.
     pub is_from_start: bool,
+    /// A recording that took effect after this time was late, and `is_from_start` does not excuse the delay.
+    pub start_deadline_ms: Option<u64>,
     /// The window follows the creation of its connectors closely, and the time until their subscriptions took effect does not count.
     pub excuses_start: bool,
     /// How far the messages' times are known to be ahead of the nodes' clocks, and behind them.
@@ -239,7 +241,8 @@ impl Judgement<'_> {
             let first = first.filter(|it| it.subscribed.covers(it.proof.began_ms..it.proof.began_ms.saturating_add(1)));
             // A symbol that was listed later is due from its listing, even if that has needed a new connector.
             let first = first.filter(|it| due.listings_ms().all(|listed_ms| listed_ms > it.proof.began_ms));
-            counted.remove(0..first.map(|it| it.proof.began_ms).filter(|ms| *ms < self.window.end).unwrap_or(0));
+            let deadline_ms = self.question.start_deadline_ms.unwrap_or(u64::MAX).min(self.window.end);
+            counted.remove(0..first.map(|it| it.proof.began_ms).filter(|ms| *ms < deadline_ms).unwrap_or(0));
         } else if !self.question.symbols.is_empty() {
             let excused = intersection(&left_out, &due.periods);
             excused.iter().for_each(|period| self.report(case, case.group, period, Lack::NotListed, false));
@@ -330,10 +333,12 @@ impl Judgement<'_> {
                 self.explain(case, source, &periods, (Lack::Gap(gap.cause), can_fill(gap)), &mut within);
                 subtract(&mut missing, &periods);
             }
+            // The rows do not show this time where a gap covers it, even if that gap is filled or concerns other symbols.
+            early.push((source, part(0..source.proof.began_ms)));
             for row in &coverage.rows {
                 let (periods, lack) = (part(row.from_ms..row.to_ms), row.unknown.map(Lack::Unknown));
                 match row.unknown {
-                    Some(UnknownReason::NotStarted) => early.push((source, periods)),
+                    Some(UnknownReason::NotStarted) => {}
                     Some(reason) => {
                         let is_awaited = reason == UnknownReason::NotRecordedYet && stream.end_ms.is_none();
                         let lack = lack.filter(|_| is_awaited).unwrap_or(Lack::Unknown(UnknownReason::NoEvidence));

@@ -270,6 +270,23 @@ fn the_moment_between_a_market_and_its_first_connector_is_no_gap() {
 }
 
 #[test]
+fn a_gap_before_the_start_changes_only_the_verdict_on_what_it_still_lacks() {
+    let not_started = Lack::Unknown(UnknownReason::NotStarted);
+    let trades = |gap: GapRecord| {
+        let mut topic = Topic::default();
+        topic.due(1_000..2_000, "AB", "").describe(1, (1_000, 1_000), "AB");
+        topic.run(1, &[("AB", 1_009..2_000)], &[gap]).trades(1_000..1_500)
+    };
+    let hole = gap(1_002..1_006, GapCause::MissingNumbers, "A", "");
+    assert_eq!(trades(GapRecord { filled: true, ..hole.clone() }), [(1_000..1_009, not_started, "AB".into())]);
+    let open = trades(hole.clone());
+    assert_eq!(
+        Vec::from_iter(open.iter().filter(|it| it.1 != not_started)),
+        [&(1_002..1_006, Lack::Gap(hole.cause), "A".into())]
+    );
+}
+
+#[test]
 fn a_gap_is_filled_only_for_the_trades_of_the_symbols_that_it_names() {
     let outage = Lack::Gap(GapCause::NotSubscribed);
     let whole = with_listing(8, &[filled(2_300..2_310, "AB")]);
