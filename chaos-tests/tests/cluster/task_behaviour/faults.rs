@@ -270,6 +270,8 @@ fn a_log_is_copied_line_for_line_through_kills_rotation_and_a_full_disk() {
     fixture.put("source", &source);
     fixture
         .put("sink", &json!({ "connector.class": "FileStreamSink", "file": output, "topics": fixture.name("lines") }));
+    // The source ignores a file that was rotated before its first start.
+    fixture.wait_message("source", "to be created");
     let copy = || {
         let files = (0..kills()).map(|round| format!("{output}.{round}")).chain([output.clone()]);
         files.flat_map(|file| fs::read(file).unwrap_or_default()).collect::<Vec<u8>>()
