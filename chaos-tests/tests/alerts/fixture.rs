@@ -73,7 +73,10 @@ impl AlertFixture {
         let quiet = Feed::start(cluster.dir(), HOST, &options(10, &["--silent"]))?;
         let nodes: Vec<_> = cluster.nodes.iter().map(|node| (node.name.clone(), node.http.clone())).collect();
         let watch = Scraper::start(&nodes);
-        Ok(Self { cluster, kafka, feed, quiet, more: Vec::new(), database: None, watch, topics: 0 })
+        let mut fixture = Self { cluster, kafka, feed, quiet, more: Vec::new(), database: None, watch, topics: 0 };
+        // A new broker's first transaction can take longer than the buffer of `narrow` lasts, so no scenario gets the first connectors.
+        fixture.refresh()?;
+        Ok(fixture)
     }
 
     /// Recreates all connectors, without any history, and waits until they are healthy.
