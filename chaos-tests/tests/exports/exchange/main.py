@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import gc
 import sys
 
 from formats import EXCHANGES
@@ -27,4 +28,7 @@ async def main():
     trading.cancel()
 
 
+# The exchange keeps every event. On a busy machine, a full collection of an hour's events stalls the exchange for seconds, and the
+# requests that have waited meanwhile then seem to exceed the limit.
+gc.disable()
 asyncio.run(main())

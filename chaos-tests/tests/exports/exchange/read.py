@@ -11,6 +11,8 @@ import sys
 
 TIMES = ("event_time", "receive_time")
 TEXTS = ("symbol", "kind", "connector", "payload", "payload_base64")
+# Both libraries hold the interpreter's lock while they convert rows, and an exchange must keep serving during its audit.
+BATCH_ROWS = 1000
 
 
 def read(file):
@@ -26,12 +28,15 @@ def read(file):
     database = duckdb.connect(config={"threads": 1, "autoinstall_known_extensions": False})
     result = database.execute("set timezone = 'UTC'").execute(f"select * replace ({times}) from '{file}'")
     names = [column[0] for column in result.description]
-    rows = [dict(zip(names, row, strict=True)) for row in result.fetchall()]
 
     table = pyarrow.parquet.read_table(file) if file.endswith(".parquet") else pyarrow.json.read_json(file)
     for name in TIMES:
         table = table.set_column(table.column_names.index(name), name, table[name].cast(pyarrow.timestamp("us", "UTC")).cast("int64"))
-    assert table.to_pylist() == rows, "DuckDB and pyarrow differ"
+    rows = []
+    while batch := [dict(zip(names, row, strict=True)) for row in result.fetchmany(BATCH_ROWS)]:
+        assert table.slice(len(rows), len(batch)).to_pylist() == batch, "DuckDB and pyarrow differ"
+        rows += batch
+    assert len(rows) == len(table), "DuckDB and pyarrow differ"
     assert collections.Counter(manifest["rows"]) == collections.Counter((row["kind"] for row in rows), total=len(rows))
     return manifest, [dict.fromkeys(TEXTS) | row for row in rows]
 
