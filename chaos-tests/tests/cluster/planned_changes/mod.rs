@@ -55,9 +55,18 @@ fn a_drain_connects_the_next_standby_before_it_closes_a_connection() {
     rig.assert_exact(&[&rig.topic]);
 }
 
-/// Rebalancing begins a minute after the last change to the set of nodes.
 #[test]
 fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
+    let rig = (0..3).find_map(|_| start_balancing_move()).expect("an owner was replaced in each cluster");
+    rig.cluster.wait("the event", || rig.events("writer.moved").pop());
+    rig.wait_records();
+    rig.assert_exact(&[&rig.topic]);
+}
+
+/// Starts an uneven cluster, and waits for its move, which begins a minute after the last change to the set of nodes.
+///
+/// Returns `None` if a slow broker has had the owner replaced, because rebalancing then pauses for ten minutes (ADR 17).
+fn start_balancing_move() -> Option<PlannedChangeFixture> {
     let rig = PlannedChangeFixture::busy_on(TestCluster::start_with(3, &[REBALANCING]), &[]);
     let before = rig.wait_settled();
     let admin = &rig.cluster.admin;
@@ -73,10 +82,11 @@ fn a_balancing_move_connects_the_next_standby_before_it_closes_a_connection() {
     }
     rig.server.script().drops_another = true;
     admin.undrain(empty).unwrap();
-    rig.cluster.wait("the move and the dropped connection", || (!rig.server.script().drops_another).then_some(()));
-    rig.cluster.wait("the event", || rig.events("writer.moved").pop());
-    rig.wait_records();
-    rig.assert_exact(&[&rig.topic]);
+    let is_paused = rig.cluster.wait("the move and the dropped connection", || {
+        let is_paused = !rig.events("owner.replaced").is_empty();
+        (is_paused || !rig.server.script().drops_another).then_some(is_paused)
+    });
+    (!is_paused).then_some(rig)
 }
 
 #[test]
